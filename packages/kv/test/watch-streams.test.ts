@@ -405,3 +405,33 @@ test('a request whose watches have ended gets a second to finish', async () => {
     expect([net.abortedRequests, net.running]).toEqual([aborted, 0]);
   }
 });
+
+test('a watch that ends while its request is in flight is not taken up, and its neighbour is', async () => {
+  const { clock, service, net, put, follow } = connected();
+  net.delayMs = () => 100;
+  const [ended, kept] = [follow('a'), follow('a')];
+  await clock.advance(50);
+  ended.end();
+  const revision = await put('a');
+  await clock.advance(3_000);
+  expect([ended.seen, kept.seen, service.watcherCount]).toEqual([[], [revision], 1]);
+});
+
+test('a paused watch whose history is compacted gives its queued changes, and then the error', async () => {
+  const { clock, kv, direct, put } = connected();
+  const unread = kv.watch('large', { fromRevision: await put('large') });
+  await unread.next();
+  const written = [];
+  for (let count = 0; count < 8; count++) {
+    written.push(await put('large', 'x'.repeat(750_000)));
+    await settle();
+  }
+  await direct.compact(await put('other'));
+
+  const seen: unknown[] = [];
+  (async () => {
+    for await (const batch of unread) seen.push(...revisionsOf(batch));
+  })().catch(({ code }) => seen.push(code));
+  await clock.advance(1_000);
+  expect(seen).toEqual([...written.slice(0, 5), 'KV_COMPACTED']);
+});

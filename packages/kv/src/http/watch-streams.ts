@@ -15,13 +15,6 @@
 //
 // Servers have a limited number of slots for watches. `fullMs` describes how we adapt when they are all in use.
 //
-// A watch is in one of these states:
-// - Waiting: it needs a stream, because it is new, its stream broke, or it is resuming after a pause.
-// - On a stream: its changes go into its queue, from which its "reader", the caller of `watch`, takes them.
-// - Paused: its queue filled up, so it left its stream. It starts waiting when the reader has emptied the queue.
-// - Failed: it has left its stream, and the reader gets an error after the queued changes.
-// - Over: the reader has stopped, or the client was closed.
-//
 // See docs/adr/0032-watches-share-fixed-streams.md for the design, and packages/kv/PROTOCOL.md for the wire format.
 import { GrpError, type Cancel, type Clock, type Millis } from '@grp/core';
 import { FailoverBackoff, failoverDefaults, sleep, shareSignal, detached, create } from '@grp/core/internal';
@@ -59,6 +52,19 @@ interface WatchStreamsOptions {
   readonly onFull: (error: GrpError) => void;
 }
 
+/** The life cycle of a watch, which only `#enter` advances. Its "reader" is the caller of `watch`. */
+type WatchState =
+  /** It needs a stream, because it is new, its stream broke, or it is resuming after a pause. */
+  | { readonly type: 'waiting' }
+  /** Its changes go into its queue. `id` is its index in the stream's request, by which the server refers to it. */
+  | { readonly type: 'streaming'; readonly stream: Stream; readonly id: number }
+  /** Its queue filled up, so it left its stream. It starts waiting when the reader has emptied the queue. */
+  | { readonly type: 'paused' }
+  /** The reader gets the error after the queued changes. */
+  | { readonly type: 'failed'; readonly error: GrpError }
+  /** The reader has stopped, or the client was closed. */
+  | { readonly type: 'over' };
+
 /**
  * Invariant: every change before revision `next` has been given to the reader or is in `queue`, and no later change
  * has. The watch can therefore continue on any stream that starts at or before `next`.
@@ -81,21 +87,16 @@ interface Watch {
   seen: number;
   /** Whether a server has accepted the watch before, so that its next start is reported as a resumption. */
   hasBegun: boolean;
-  stream: Stream | undefined;
-  /** The index of this watch in its stream's request, by which the server's lines refer to it. */
-  id: number;
+  state: WatchState;
   readonly queue: { readonly batch: WatchedEvents; readonly bytes: number }[];
   queuedBytes: number;
-  isPaused: boolean;
-  isOver: boolean;
-  error: unknown;
   /** Wakes the reader, if it is waiting for changes. */
   wake: (() => void) | undefined;
 }
 
 interface Stream {
   readonly opened: OpenedStream;
-  /** The watches that are still on this stream, by their `id`. */
+  /** The watches that are still on this stream, by their index in its request. */
   readonly watches: Map<number, Watch>;
   /** The total `bytes` of `watches`, which is the size of a request that would replace this stream. */
   bytes: number;
@@ -117,6 +118,15 @@ interface Stream {
 /** The state of a watch when a request was sent. The watch may advance on its old stream while that is in flight. */
 interface RequestedWatch extends Pick<Watch, 'next' | 'seen'> {
   readonly watch: Watch;
+}
+
+/** One round of `#openAll`: a pause, and then one request. */
+interface Round {
+  /** Aborted when no watch is left. */
+  readonly controller: AbortController;
+  phase: 'pausing' | 'requesting';
+  /** Cancels the delayed abort that `#abortRound` has scheduled. */
+  cancelAbort?: Cancel;
 }
 
 const checkIntervalMs: Millis = 1_000;
@@ -155,18 +165,15 @@ const fullMs: Millis = 10_000;
 export class WatchStreams {
   readonly #options: WatchStreamsOptions;
   readonly #watches = new Set<Watch>();
-  /** Watches that need a stream. */
+  /** The watches in the state `waiting`. */
   readonly #waiting = new Set<Watch>();
   readonly #streams = new Set<Stream>();
   readonly #backoff = new FailoverBackoff({
     firstMs: failoverDefaults.backoffMinMs,
     maxMs: failoverDefaults.backoffMaxMs,
   });
-  /** Defined while `#openAll` is running. It is aborted when no watch is left. */
-  #opening: AbortController | undefined;
-  #isRequestInFlight = false;
-  /** Cancels the delayed abort that `#stopOpening` has scheduled. */
-  #cancelAbort: Cancel | undefined;
+  /** Defined while `#openAll` is running. */
+  #round: Round | undefined;
   /** Makes `#openAll` run even if no watch is waiting, because there are too many streams or one is wasteful. */
   #isMergeDue = false;
   /** The delay before the next request. */
@@ -182,7 +189,7 @@ export class WatchStreams {
     this.#options = options;
     options.closed.addEventListener('abort', () => {
       for (const watch of this.#watches) this.#end(watch);
-      this.#opening?.abort();
+      this.#round?.controller.abort();
     });
   }
 
@@ -203,10 +210,10 @@ export class WatchStreams {
     this.#needStream(watch);
 
     try {
-      while (!watch.isOver) {
+      while (watch.state.type !== 'over') {
         if (watch.queue.length > 0) yield this.#dequeue(watch);
-        else if (watch.error !== undefined) throw watch.error;
-        else if (watch.isPaused) this.#needStream(watch);
+        else if (watch.state.type === 'failed') throw watch.state.error;
+        else if (watch.state.type === 'paused') this.#needStream(watch);
         else await new Promise<void>((resolve) => (watch.wake = resolve));
       }
     } finally {
@@ -229,38 +236,23 @@ export class WatchStreams {
     return batch;
   }
 
-  #end(watch: Watch): void {
-    if (watch.isOver) return;
-    watch.isOver = true;
-    this.#queuedBytes -= watch.queuedBytes;
-    watch.queue.length = 0;
-    this.#detach(watch);
-    this.#watches.delete(watch);
-    if (this.#watches.size === 0) this.#stopOpening();
-    wake(watch);
+  /** Changes the state of a watch, and keeps `#waiting` and the streams' lists of watches in step with it. */
+  #enter(watch: Watch, state: WatchState): void {
+    const former = watch.state;
+    watch.state = state;
+    if (former.type === 'waiting') this.#waiting.delete(watch);
+    else if (former.type === 'streaming') this.#leaveStream(watch, former.stream, former.id);
+
+    if (state.type === 'waiting') this.#waiting.add(watch);
+    else if (state.type === 'streaming') {
+      state.stream.watches.set(state.id, watch);
+      state.stream.bytes += watch.bytes;
+    }
   }
 
-  /** Aborts the current round of `#openAll`: immediately, or after `abortDelayMs` if a request is in flight. */
-  #stopOpening(): void {
-    const { clock } = this.#options;
-    if (!this.#isRequestInFlight) this.#opening?.abort();
-    else this.#cancelAbort ??= clock.wakeAt(clock.now() + abortDelayMs, () => this.#opening?.abort());
-  }
-
-  /** Fails a watch. Its reader gets the queued changes first, and then the error. */
-  #fail(watch: Watch, error: unknown): void {
-    watch.error = error;
-    this.#detach(watch);
-    wake(watch);
-  }
-
-  /** Takes a watch off its stream and out of `#waiting`. Closes the stream if this was its last watch. */
-  #detach(watch: Watch): void {
-    const { stream } = watch;
-    this.#waiting.delete(watch);
-    if (stream === undefined) return;
-    watch.stream = undefined;
-    stream.watches.delete(watch.id);
+  /** Takes a watch off its stream, and closes the stream if this was its last watch. */
+  #leaveStream(watch: Watch, stream: Stream, id: number): void {
+    stream.watches.delete(id);
     stream.bytes -= watch.bytes;
     stream.leftCount++;
     if (stream.watches.size > 0) return;
@@ -270,13 +262,34 @@ export class WatchStreams {
     if (this.#streams.size === 0) this.#cancelCheck?.();
   }
 
+  #end(watch: Watch): void {
+    if (watch.state.type === 'over') return;
+    this.#queuedBytes -= watch.queuedBytes;
+    watch.queue.length = 0;
+    this.#enter(watch, { type: 'over' });
+    this.#watches.delete(watch);
+    if (this.#watches.size === 0 && this.#round !== undefined) this.#abortRound(this.#round);
+    wake(watch);
+  }
+
+  /** Aborts a round: immediately, or after `abortDelayMs` if its request is in flight. */
+  #abortRound(round: Round): void {
+    const { clock } = this.#options;
+    if (round.phase === 'pausing') round.controller.abort();
+    else round.cancelAbort ??= clock.wakeAt(clock.now() + abortDelayMs, () => round.controller.abort());
+  }
+
+  #fail(watch: Watch, error: GrpError): void {
+    if (watch.state.type === 'over') return;
+    this.#enter(watch, { type: 'failed', error });
+    wake(watch);
+  }
+
   /** Makes a watch wait for a new stream, and starts `#openAll` unless it is running. */
   #needStream(watch: Watch): void {
-    this.#detach(watch);
-    watch.isPaused = false;
-    this.#waiting.add(watch);
+    this.#enter(watch, { type: 'waiting' });
     // The streams are shared, so they must not inherit the async context of this watch's caller.
-    if (this.#opening === undefined) detached(() => void this.#openAll());
+    if (this.#round === undefined) detached(() => void this.#openAll());
   }
 
   /** Abandons a stream. Its watches get a new stream after a short delay. */
@@ -293,23 +306,22 @@ export class WatchStreams {
   async #openAll(): Promise<void> {
     const { clock } = this.#options;
     while (this.#waiting.size > 0 || this.#isMergeDue) {
-      this.#opening = new AbortController();
-      const signal = shareSignal(this.#opening.signal);
+      const round: Round = { controller: new AbortController(), phase: 'pausing' };
+      this.#round = round;
+      const signal = shareSignal(round.controller.signal);
       // Await even if there is no delay, so that watches that are started in the same tick share a request.
       await (this.#pauseMs > 0 ? sleep(clock, this.#pauseMs, signal) : undefined);
       this.#pauseMs = 0;
       this.#isMergeDue = false;
       if (signal.aborted) continue;
 
-      this.#isRequestInFlight = true;
+      round.phase = 'requesting';
       const replaceable = clock.now() < this.#fullUntil ? [] : [...this.#streams];
       const watches = nextRequest(this.#waiting, replaceable, this.#requestBytesMax);
       if (watches.length > 0) await this.#open(watches, signal);
-      this.#isRequestInFlight = false;
-      this.#cancelAbort?.();
-      this.#cancelAbort = undefined;
+      round.cancelAbort?.();
     }
-    this.#opening = undefined;
+    this.#round = undefined;
   }
 
   /** Opens one stream for `watches`. If that fails, watches that are still waiting are retried in the next round. */
@@ -346,7 +358,7 @@ export class WatchStreams {
   #handleRefusal(requested: readonly RequestedWatch[], error: GrpError): void {
     // A watch is stranded if it has no stream to fall back on. If it has advanced since the request, the refusal is
     // stale, and the watch simply tries again.
-    const stranded = requested.filter(({ watch, next }) => this.#waiting.has(watch) && watch.next === next);
+    const stranded = requested.filter(({ watch, next }) => watch.state.type === 'waiting' && watch.next === next);
     if (error.code !== 'KV_WATCHERS_FULL') {
       // A watch without a start revision cannot have missed anything, so it tries again after KV_COMPACTED.
       for (const { watch, next } of stranded) {
@@ -374,18 +386,14 @@ export class WatchStreams {
     const stream = newStream(opened, requested.length === 1 && revision >= newest);
     for (const [id, { watch, next = revision + 1 }] of requested.entries()) {
       if (refusedIds.has(id)) continue;
-      const wasWaiting = this.#waiting.has(watch);
+      const wasWaiting = watch.state.type === 'waiting';
       // The watch has ended, failed or paused while the request was in flight.
-      if (!wasWaiting && watch.stream === undefined) {
+      if (!wasWaiting && watch.state.type !== 'streaming') {
         stream.leftCount++;
         continue;
       }
 
-      this.#detach(watch);
-      watch.stream = stream;
-      watch.id = id;
-      stream.watches.set(id, watch);
-      stream.bytes += watch.bytes;
+      this.#enter(watch, { type: 'streaming', stream, id });
       if (wasWaiting) this.#announceStart(watch, next, newest);
     }
 
@@ -449,7 +457,7 @@ export class WatchStreams {
       const behind = new Set(line.behind);
       stream.hasCaughtUp = behind.size === 0;
       const batch = { revision, events: [] };
-      for (const watch of stream.watches.values()) if (!behind.has(watch.id)) this.#deliver(watch, batch, 0);
+      for (const [id, watch] of stream.watches) if (!behind.has(id)) this.#deliver(watch, batch, 0);
     } else {
       const batch = { revision, events: events.map((event) => parseMessage(Event, event, /* ignoresUnknown */ true)) };
       const bytes = Math.ceil(length / ids.length);
@@ -479,11 +487,7 @@ export class WatchStreams {
     // The overall limit does not apply to a watch with an empty queue, so slow readers cannot starve the others.
     const isFull =
       watch.queuedBytes >= queueBytesMax || (watch.queuedBytes > 0 && this.#queuedBytes >= allQueuesBytesMax);
-    if (hasChanges && isFull) {
-      watch.isPaused = true;
-      this.#detach(watch);
-      return;
-    }
+    if (hasChanges && isFull) return this.#enter(watch, { type: 'paused' });
 
     watch.next = revision + 1;
     watch.seen = Math.max(watch.seen, revision);
@@ -509,7 +513,7 @@ export class WatchStreams {
       }
 
       this.#isMergeDue = this.#streams.size > streamsWanted || [...this.#streams].some(isWasteful);
-      if (this.#opening === undefined) void this.#openAll();
+      if (this.#round === undefined) void this.#openAll();
     });
   }
 }
@@ -526,13 +530,9 @@ function newWatch(watched: WatchedRange, newest: number): Watch {
     // The revision before the start is known to have existed only if the client has seen it or a later revision.
     seen: Math.min((fromRevision ?? 1) - 1, newest),
     hasBegun: false,
-    stream: undefined,
-    id: 0,
+    state: { type: 'waiting' },
     queue: [],
     queuedBytes: 0,
-    isPaused: false,
-    isOver: false,
-    error: undefined,
     wake: undefined,
   };
 }
