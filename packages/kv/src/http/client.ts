@@ -12,8 +12,8 @@
 // committed before any attempt that may have taken effect. If the leader does not know the id, and may have forgotten
 // ids from after that position, it refuses the attempt with `isTooOld` rather than risk a duplicate (positions.ts).
 //
-// Watches share a few long-lived responses, called "streams". `WatchStreams` manages those, and calls
-// `#openWatchStream` for a new one. A request for a stream has either a single watch or a list of watches.
+// Watches share a few long-lived responses, called "streams". `WatchStreams` manages those, and gets a new one
+// from `WatchConnections`.
 //
 // The "lease thread" is a worker thread that renews leases while the main thread is blocked. It has its own client,
 // which it creates from the "route" that `leaseRoute` returns.
@@ -72,14 +72,17 @@ import { lateError } from '../client/options.ts';
 import { encodeCommand, isRenewal, type CommandRequest } from '../codec.ts';
 import { forgottenError, kvError } from '../errors.ts';
 import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest } from '../messages.ts';
+import { withAttemptTimeout } from './attempt-timeout.ts';
 import { binaryType, decodeResponse } from './binary.ts';
-import { jsonOf, parseAtRevision, type JsonObject, type WatchLine } from './documents.ts';
+import { jsonOf, parseAtRevision } from './documents.ts';
 import { StoreChangeListeners } from '../store-change.ts';
 import { Positions, type Positioned } from './positions.ts';
 import { RequestQueue } from './request-queue.ts';
 import { batchRequest, commandRequest, rangeRequest, type HttpRequest } from './requests.ts';
+import { StatusRounds } from './status-rounds.ts';
 import { jsonFrom, type KvTransport, type PostBytes, type TransportOptions } from './transport.ts';
-import { WatchStreams, type OpenedStream } from './watch-streams.ts';
+import { WatchConnections } from './watch-connections.ts';
+import { WatchStreams } from './watch-streams.ts';
 
 /** The servers that a client knows, including those it has discovered. The lease thread starts its client from this. */
 export interface KnownServers {
@@ -137,22 +140,31 @@ const fullWarningMs = 60_000;
 const runningMax = { usual: 64, local: 32, leased: 64, renewal: 8 } as const;
 type Lane = keyof typeof runningMax;
 
+/** How the client treats a request. */
 interface RequestKind {
   readonly lane: Lane;
   /** Whether the request must not take effect twice, and therefore carries a log position. */
-  readonly isWrite?: boolean;
+  readonly isWrite: boolean;
+  /**
+   * - `usual`: it waits for a slot in its lane, and is dropped if the caller's own timeout expires meanwhile.
+   * - `patient`: it waits for as long as the queue moves.
+   * - `urgent`: it takes a slot if one is free, and is otherwise sent without one.
+   * - `none`: it never takes a slot.
+   */
+  readonly queueing: 'usual' | 'patient' | 'urgent' | 'none';
 }
 
-/**
- * An attempt to renew a lease or open a watch stream is abandoned after this long, because its connection may be dead.
- * The limit doubles with each timeout at the same server, up to `silentMsMax`.
- */
-const silentMs = failoverDefaults.silentMs;
-const silentMsMax = 16_000;
-/** How often the client rereads the status of a server that it is using. */
-const learnEveryMs = 10_000;
-/** Replaces `learnEveryMs` after a failed read, and while a new store has only a provisional id. */
-const learnSoonMs = 500;
+const kinds = {
+  read: { lane: 'usual', isWrite: false, queueing: 'usual' },
+  localRead: { lane: 'local', isWrite: false, queueing: 'usual' },
+  write: { lane: 'usual', isWrite: true, queueing: 'usual' },
+  leasedPut: { lane: 'leased', isWrite: true, queueing: 'usual' },
+  // Even a late revocation still frees a lock.
+  revocation: { lane: 'leased', isWrite: true, queueing: 'patient' },
+  // The lease could expire in the queue.
+  renewal: { lane: 'renewal', isWrite: false, queueing: 'urgent' },
+} as const satisfies Record<string, RequestKind>;
+
 /** A node's ports are at fixed offsets from its "base port". This is the offset of the HTTP port. */
 const httpOffset = 7;
 /**
@@ -178,14 +190,19 @@ function canBatch(request: CommandRequest): boolean {
 }
 const batchableKinds: readonly string[] = ['put', 'deleteRange', 'leaseKeepAlive'];
 
-/** Whether a command must not take effect twice. */
-function isWrite(request: CommandRequest): boolean {
-  return request.case === 'txn' ? !isReadOnly(request.value) : request.case !== 'leaseKeepAlive';
-}
-
-function laneOf(request: CommandRequest): Lane {
-  if (request.case === 'leaseKeepAlive') return 'renewal';
-  return request.case === 'leaseRevoke' || (request.case === 'put' && request.value.lease !== 0n) ? 'leased' : 'usual';
+function kindOf(request: CommandRequest): RequestKind {
+  switch (request.case) {
+    case 'put':
+      return request.value.lease === 0n ? kinds.write : kinds.leasedPut;
+    case 'txn':
+      return isReadOnly(request.value) ? kinds.read : kinds.write;
+    case 'leaseRevoke':
+      return kinds.revocation;
+    case 'leaseKeepAlive':
+      return kinds.renewal;
+    default:
+      return kinds.write;
+  }
 }
 
 /** A minimal linearizable read, for callers that need only the revision or position in its response. */
@@ -217,8 +234,6 @@ export class KvHttpClient implements KvBackend {
   readonly #stalls: Stalls;
   /** Remembers the latest position that a server has sent, and chooses the position for each attempt of a write. */
   readonly #positions: Positions;
-  /** The connections of the open watch streams. */
-  readonly #streams = new Set<AbortController>();
   readonly #transport: KvTransport;
   readonly #clock: Clock;
   readonly #random: Random;
@@ -230,13 +245,11 @@ export class KvHttpClient implements KvBackend {
   readonly #renewalBatcher: Batcher;
   readonly #queues: Readonly<Record<Lane, RequestQueue>>;
   readonly #watches: WatchStreams;
+  readonly #watchConnections: WatchConnections;
   readonly #options: KvHttpOptions;
   /** Advice for errors, in case the user gave the wrong port. It is cleared once a server has responded. */
   #portHint: string;
-  /** When the current round of status requests began. See `#refreshServers`. */
-  #statusRoundAt = -Infinity;
-  /** The servers whose status has been requested in the current round. */
-  readonly #statusAskedOf = new Set<string>();
+  readonly #statusRounds: StatusRounds;
   /** The servers whose last status has offered binary requests, unless they have refused one since. */
   readonly #takingBytes = new Set<string>();
   /** When the client last warned that the servers have no room for more watches. */
@@ -265,6 +278,7 @@ export class KvHttpClient implements KvBackend {
     this.#failovers = new FailoverLog(options.logger, clock, 'kv');
     this.#stalls = new Stalls(clock, options.logger, 'kv.stalled');
     this.#positions = new Positions(clock);
+    this.#statusRounds = new StatusRounds(clock);
     this.#transport = options.transport;
     this.#clock = clock;
     this.#random = random;
@@ -278,10 +292,18 @@ export class KvHttpClient implements KvBackend {
       leased: queueOf('leased'),
       renewal: queueOf('renewal'),
     };
+    this.#watchConnections = new WatchConnections({
+      clock,
+      servers: this.#servers,
+      call: (signal, attempt) => this.#call(signal, Infinity, attempt),
+      post: (server, body, signal) => this.#post(server, 'watch', body, { signal }),
+      status: (server, signal) => this.#status(server, { signal }),
+      onLine: () => this.#store.used(),
+    });
     this.#watches = new WatchStreams({
       clock,
       closed: this.#closing.signal,
-      open: (watches, signal) => this.#openWatchStream(watches, signal),
+      open: (watches, signal) => this.#watchConnections.open(watches, signal),
       revision: async (signal) => (await this.range(cheapestRead(), { signal, timeoutMs: Infinity })).revision,
       onFull: (error) => {
         if (clock.now() - this.#fullWarnedAt < fullWarningMs) return;
@@ -299,7 +321,9 @@ export class KvHttpClient implements KvBackend {
       waitingBytesMax,
       // HTTP requests can overtake each other, so if a batch is split, each part waits for the previous response.
       sendsPartsInTurn: true,
-      propose: async (batch) => this.#ask(batchRequest(batch), {}, { lane, isWrite: !isRenewal(batch) }),
+      // A batcher limits its own rate. Queueing would leave many small batches that each wait for a round trip.
+      propose: async (batch) =>
+        this.#ask(batchRequest(batch), {}, { lane, isWrite: !isRenewal(batch), queueing: 'none' }),
     });
   }
 
@@ -310,10 +334,9 @@ export class KvHttpClient implements KvBackend {
   ): Promise<Carried<Request>> {
     // The commands of a batch share one request id and timeout, and cannot be aborted individually.
     const hasOwnOptions = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
-    const lane = laneOf(request);
     // Each lock has a lease, and an application with thousands of locks could not renew them one request at a time. So
     // excess renewals are batched even if they have a signal or timeout, which then only ends the wait.
-    const isExcessRenewal = lane === 'renewal' && requestId === undefined && this.#queues.renewal.isBusy;
+    const isExcessRenewal = request.case === 'leaseKeepAlive' && requestId === undefined && this.#queues.renewal.isBusy;
     if (isExcessRenewal || (!hasOwnOptions && canBatch(request))) {
       const command = encodeCommand(request);
       const response = isExcessRenewal
@@ -325,12 +348,12 @@ export class KvHttpClient implements KvBackend {
     }
 
     const asked = commandRequest(request, requestId ?? this.#newRequestId());
-    return this.#noteRevision(await this.#ask(asked, { signal, timeoutMs }, { lane, isWrite: isWrite(request) }));
+    return this.#noteRevision(await this.#ask(asked, { signal, timeoutMs }, kindOf(request)));
   }
 
   async range(request: RangeRequest, options?: ReadOptions) {
-    const lane = request.serializable ? 'local' : 'usual';
-    return this.#noteRevision(await this.#ask(rangeRequest(request), options, { lane }));
+    const kind = request.serializable ? kinds.localRead : kinds.read;
+    return this.#noteRevision(await this.#ask(rangeRequest(request), options, kind));
   }
 
   async timeToLive(request: LeaseTimeToLiveRequest, options?: ReadOptions) {
@@ -386,54 +409,56 @@ export class KvHttpClient implements KvBackend {
     return response;
   }
 
-  /**
-   * Waits for a free slot in the request's lane, posts the request to `/v1/kv/<name>` with failover, and returns the
-   * result in the first response.
-   */
+  /** Waits for a slot in the request's lane, as far as its kind demands, and then sends it. */
   #ask<Result>(
     request: HttpRequest<Result>,
     options: ReadOptions = {},
-    kind: RequestKind = { lane: 'usual' },
+    kind: RequestKind = kinds.read,
   ): Promise<Result> {
-    const { name } = request;
+    const { lane, isWrite, queueing } = kind;
     const { timeoutMs = this.#timeoutMs } = options;
-    const signal = kind.isWrite === true ? this.#untilLeasesEnd(options.signal) : options.signal;
-    const { lane } = kind;
-    const send = async (leftMs: Millis): Promise<Result> => {
-      const write = kind.isWrite === true ? this.#positions.beginWrite<Reply<Result>>() : undefined;
-      const ask = (server: string, attemptSignal: AbortSignal, onProgress?: () => void): Promise<Reply<Result>> => {
-        const post = async (position?: number): Promise<Reply<Result>> => {
-          const attemptOptions = { signal: attemptSignal, timeoutMs: leftMs, onProgress, position };
-          const response = await this.#exchange(server, request, attemptOptions);
-          // Even a server without a leader answers a local read, so the position in that response may be stale.
-          if (lane !== 'local') this.#positions.note(response);
-          return response;
-        };
-        // Before a write, `Positions` may need a fresh position. It gets one from the server's status, from a read if a
-        // proxy blocks the status, or from a probe if the server is not ready.
-        const status = (): Promise<StatusDocument> =>
-          this.#status(server, { signal: attemptSignal, timeoutMs: leftMs });
-        const read = (): Promise<Positioned> =>
-          this.#exchange(server, rangeRequest(cheapestRead()), { signal: attemptSignal, timeoutMs: leftMs });
-        const probe = (): Promise<Positioned | undefined> =>
-          this.#probe(server, { signal: attemptSignal, timeoutMs: leftMs });
-        return write === undefined ? post() : write({ server, signal: attemptSignal, status, read, probe, send: post });
+    const signal = isWrite ? this.#untilLeasesEnd(options.signal) : options.signal;
+    const send = (leftMs: Millis): Promise<Result> => this.#send(request, kind, signal, leftMs);
+
+    const queue = this.#queues[lane];
+    if (queueing === 'none' || (queueing === 'urgent' && queue.isBusy)) return send(timeoutMs);
+    const isStrict = options.timeoutMs !== undefined && queueing !== 'patient';
+    return queue.run({ signal, timeoutMs, isStrict }, send);
+  }
+
+  /** Posts the request to `/v1/kv/<name>` with failover, and returns the result in the first response. */
+  async #send<Result>(
+    request: HttpRequest<Result>,
+    { lane, isWrite }: RequestKind,
+    callSignal: AbortSignal | undefined,
+    timeoutMs: Millis,
+  ): Promise<Result> {
+    const write = isWrite ? this.#positions.beginWrite<Reply<Result>>() : undefined;
+    const attempt = (server: string, signal: AbortSignal, onProgress?: () => void): Promise<Reply<Result>> => {
+      const send = async (position?: number): Promise<Reply<Result>> => {
+        const reply = await this.#exchange(server, request, { signal, timeoutMs, onProgress, position });
+        // Even a server without a leader answers a local read, so the position in that response may be stale.
+        if (lane !== 'local') this.#positions.note(reply);
+        return reply;
       };
-      const response = await this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
-      // An earlier attempt may have taken effect, but the leader may have forgotten its id. The outcome is unknown.
-      if (response.isTooOld === true) throw forgottenError();
-      return response.result();
+      if (write === undefined) return send();
+      // Before a write, `Positions` may need a fresh position. It gets one from the server's status, from a read if a
+      // proxy blocks the status, or from a probe if the server is not ready.
+      return write({
+        server,
+        signal,
+        send,
+        status: () => this.#status(server, { signal, timeoutMs }),
+        read: () => this.#exchange(server, rangeRequest(cheapestRead()), { signal, timeoutMs }),
+        probe: () => this.#probe(server, { signal, timeoutMs }),
+      });
     };
 
-    // Batches bypass the queue, because a batcher limits its own rate. Queueing would leave many small batches that
-    // each wait for a round trip. Renewals never wait either, because their leases could expire.
-    const queue = this.#queues[lane];
-    if (name === 'batch' || (lane === 'renewal' && queue.isBusy)) return send(timeoutMs);
-
-    // If the caller set a timeout, the request is dropped when that timeout expires in the queue. But a revocation
-    // keeps waiting for as long as the queue moves, because even a late revocation still frees a lock.
-    const isStrict = options.timeoutMs !== undefined && name !== 'lease-revoke';
-    return queue.run({ signal, timeoutMs, isStrict }, send);
+    const ask = lane === 'renewal' ? withAttemptTimeout(this.#clock, attempt) : attempt;
+    const reply = await this.#call(callSignal, timeoutMs, ask);
+    // An earlier attempt may have taken effect, but the leader may have forgotten its id. The outcome is unknown.
+    if (reply.isTooOld === true) throw forgottenError();
+    return reply.result();
   }
 
   /**
@@ -456,7 +481,7 @@ export class KvHttpClient implements KvBackend {
   ): Promise<Reply<Result>> {
     const binaryReply = this.#takingBytes.has(server) ? await this.#exchangeBytes(server, request, options) : undefined;
     const reply = binaryReply ?? (await this.#exchangeJson(server, request, options));
-    this.#refreshServers(server);
+    if (this.#statusRounds.claim(server)) void detached(() => this.#readStatus(server));
     this.#store.used();
     return reply;
   }
@@ -490,87 +515,6 @@ export class KvHttpClient implements KvBackend {
       this.#takingBytes.delete(server);
       return undefined;
     }
-  }
-
-  /**
-   * Opens a watch stream at the first server that accepts it, and waits for its first line.
-   * @throws GrpError if the servers have no room for the watches, or refuse the request
-   */
-  async #openWatchStream(watches: readonly JsonObject[], signal: AbortSignal): Promise<OpenedStream> {
-    const body = watches.length > 1 ? { watches } : (watches[0] as JsonObject);
-
-    // `begin` posts the request to one server and reads its first line. `unavailable` holds the addresses that have
-    // responded with KV_UNAVAILABLE, which is also how a proxy's error appears.
-    const unavailable = new Set<string>();
-    const begin = this.#withAttemptTimeout(async (server, attemptSignal) => {
-      // Once a server has failed, nginx sends it only one request every 10 s until a request to it completes
-      // successfully. A stream does not complete, so send a short request before retrying.
-      if (unavailable.delete(server)) await this.#status(server, { signal: attemptSignal }).catch(() => {});
-      const response = await this.#post(server, 'watch', body, { signal: attemptSignal });
-      const lines = response[Symbol.asyncIterator]();
-      return { lines, first: JSON.parse((await lines.next()).value ?? '') as WatchLine };
-    });
-
-    // Hedging can open several connections. All except the winner are aborted at the end.
-    const unused = new Set<AbortController>();
-    // Counts down with every failed attempt. Once it reaches 0, a refusal is returned instead of trying another server.
-    let offersLeft = this.#servers.all.length;
-    const attempt = async (server: string) => {
-      const connection = new AbortController();
-      unused.add(connection);
-      try {
-        return { server, connection, ...(await begin(server, connection.signal)) };
-      } catch (cause) {
-        unused.delete(connection);
-        connection.abort();
-        offersLeft--;
-        if (codeOf(cause) === 'KV_UNAVAILABLE') unavailable.add(server);
-        if (codeOf(cause) !== 'KV_WATCHERS_FULL') throw cause;
-        // A plain Error makes `#call` try the next server. Returning the refusal as a result ends the call instead.
-        if (offersLeft > 0) throw new Error(causeText(cause), { cause });
-        return cause as GrpError;
-      }
-    };
-
-    try {
-      const outcome = await this.#call(signal, Infinity, attempt);
-      if (outcome instanceof GrpError) throw outcome;
-      const { server, connection, first, lines } = outcome;
-      unused.delete(connection);
-      this.#streams.add(connection);
-      const close = (isSilent = false): void => {
-        this.#streams.delete(connection);
-        if (isSilent) this.#servers.failed(server);
-        lines.return?.().catch(() => {});
-        connection.abort();
-      };
-      return { first, lines, close, onLine: () => this.#store.used() };
-    } finally {
-      for (const connection of unused) connection.abort();
-    }
-  }
-
-  /**
-   * Wraps `ask` so that an attempt without a response is aborted after `silentMs`. Hedging only asks other servers, so
-   * without this, a client with one server would keep waiting on a dead connection.
-   */
-  #withAttemptTimeout<Result>(ask: (server: string, signal: AbortSignal) => Promise<Result>): typeof ask {
-    const limits = new Map<string, Millis>();
-    return async (server, signal) => {
-      const limitMs = limits.get(server) ?? silentMs;
-      const timeout = new AbortController();
-      const cancel = this.#clock.wakeAt(this.#clock.now() + limitMs, () => {
-        limits.set(server, Math.min(2 * limitMs, silentMsMax));
-        timeout.abort();
-      });
-      try {
-        return await ask(server, anySignal([signal, timeout.signal]));
-      } catch (cause) {
-        throw timeout.signal.aborted ? new Error(`no response within ${limitMs} ms`) : cause;
-      } finally {
-        cancel();
-      }
-    };
   }
 
   /**
@@ -611,7 +555,7 @@ export class KvHttpClient implements KvBackend {
           // Our store may have been replaced, so read the statuses again, and let `#store` check all addresses.
           otherStoreText = setback.problem;
           this.#failovers.otherStore(server);
-          this.#statusRoundAt = -Infinity;
+          this.#statusRounds.endNow();
           this.#store.refused();
         } else if (!attemptSignal.aborted) this.#failovers.retry(server, setback.problem);
         return setback;
@@ -665,22 +609,6 @@ export class KvHttpClient implements KvBackend {
     if (name !== undefined && isFinalName(name)) this.#store.record(server, name);
   }
 
-  /**
-   * Reads the status of a server that has just responded, in the background and once per round of `learnEveryMs`. Each
-   * server is asked separately, because the server reached after a failover may belong to a different store.
-   */
-  #refreshServers(server: string): void {
-    const now = this.#clock.now();
-    if (now - this.#statusRoundAt >= learnEveryMs) {
-      this.#statusRoundAt = now;
-      this.#statusAskedOf.clear();
-    }
-    if (this.#statusAskedOf.has(server)) return;
-
-    this.#statusAskedOf.add(server);
-    void detached(() => this.#readStatus(server));
-  }
-
   /** Records the server's store id and, if it is the expected store, the addresses of its members. Never rejects. */
   async #readStatus(server: string): Promise<void> {
     const store = this.#store;
@@ -690,22 +618,15 @@ export class KvHttpClient implements KvBackend {
         timeoutMs: hedgeMs,
       });
       store.record(server, storeId);
-      if (storeId !== undefined && !isFinalName(storeId)) {
-        this.#learnAgainSoon();
-      }
+      if (storeId !== undefined && !isFinalName(storeId)) this.#statusRounds.endSoon();
 
       if (isExpectedStore(storeId, store.expectedAt(server))) {
         this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
       }
     } catch {
       // A client that was given only this address cannot fail over until it has read the status.
-      this.#learnAgainSoon();
+      this.#statusRounds.endSoon();
     }
-  }
-
-  /** Backdates the round, so that the next one is due in `learnSoonMs`. */
-  #learnAgainSoon(): void {
-    this.#statusRoundAt = this.#clock.now() - learnEveryMs + learnSoonMs;
   }
 
   /**
@@ -716,7 +637,7 @@ export class KvHttpClient implements KvBackend {
    * of silently waiting for the new store to reach that revision.
    */
   #leaveFormerStore(): void {
-    this.#statusAskedOf.clear();
+    this.#statusRounds.forgetServers();
     if (!this.#holders.isEmpty) {
       const problem = 'the store was restored or replaced during this write, which has ended the leases of this client';
       const error = kvError('KV_UNAVAILABLE', { context: { problem }, hint: 'Read the data again before you retry.' });
@@ -726,7 +647,7 @@ export class KvHttpClient implements KvBackend {
       this.#holders.notify();
       writes.abort(error);
     }
-    for (const connection of this.#streams) connection.abort();
+    this.#watchConnections.abortAll();
   }
 
   #post(server: string, name: string, body: object, options: TransportOptions): Promise<AsyncIterable<string>> {
