@@ -10,14 +10,12 @@
 // a grp node, the gate is the node's listener, and a standalone server builds one from the option `token`.
 //
 // The server also ends calls that should not continue. When a token is withdrawn, it ends the calls that used it. When
-// it has had no leader for a while, it may be cut off from the majority. It then ends the streams that renew leases or
-// have asked for a leader, so that their clients move to another server.
-import type { ServerResponse } from 'node:http';
+// it has had no leader for a while, leader-check.ts ends the streams that renew leases or have asked for a leader.
+import type { RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import {
   GrpError,
   type Address,
-  type Cancel,
   type Clock,
   type Logger,
   type Millis,
@@ -59,6 +57,7 @@ import * as calls from './calls.ts';
 import type { CallParts, LateResponse, StreamedCall, UnaryCall } from './calls.ts';
 import { gateway } from './gateway.ts';
 import { etcdErrors, etcdStatusOf } from './errors.ts';
+import { LeaderCheck } from './leader-check.ts';
 import { EventCodec, idOf, Responses, type Response } from './responses.ts';
 import type { EtcdCluster } from './ports.ts';
 import { WatchStream } from './watch-stream.ts';
@@ -113,8 +112,7 @@ const graceMsDefault = 300;
 /** A client sets this metadata to get an error if the server has no leader, so that it can try another server. */
 const requireLeaderKey = 'hasleader';
 const loginPath = '/etcdserverpb.Auth/Authenticate';
-/** How often `#endLeaderlessStreams` runs. */
-const leaderCheckMs: Millis = 500;
+const keepAlivePath = '/etcdserverpb.Lease/LeaseKeepAlive';
 /**
  * How long the server may be without a leader before it fails lease renewals. This is shorter than `leaderlessMs`, the
  * limit for other streams, so that a client can still renew a lease of 8 s on another server in time.
@@ -156,11 +154,7 @@ export class EtcdServer {
   readonly #methods = new Map<string, GrpcMethod>();
   /** The handlers that the gateway can call, by gRPC path. They do not check tokens themselves. */
   readonly #unary = new Map<string, UnaryCall>();
-  /** The streams that need a leader. Each has a time limit for being without one, and the status that then ends it. */
-  readonly #streamsNeedingLeader = new Map<GrpcCall, readonly [Millis, GrpcStatus]>();
-  /** When `#pollLeaderless` last saw a leader. */
-  #leaderSeenAt: Millis = -Infinity;
-  #cancelLeaderCheck: Cancel = () => {};
+  readonly #leaderCheck: LeaderCheck;
   #isClosed = false;
   /** Created on first use, because the member's id is not known while the server is starting. */
   #responses: Responses | undefined;
@@ -177,25 +171,35 @@ export class EtcdServer {
     this.#allowance = options.allowance ?? new RequestAllowance(allowanceBytesDefault);
     this.#logger = guardedLogger(logger);
     const scheme = (listener?.isSecure ?? tls !== undefined) ? 'https' : 'http';
-    const parts = { service, cluster, tokens, scheme } as const;
-    this.#parts = parts;
+    this.#parts = { service, cluster, tokens, scheme };
+    this.#leaderCheck = new LeaderCheck(clock, () => this.#hasLeader());
 
-    // Create the gRPC server and its gateway. Both look up handlers in maps that are filled below.
-    const errorOf = (cause: unknown, path: string): GrpcStatus => this.#errorOf(cause, path);
-    const http1 = gateway({
+    // The gRPC server and its gateway look up handlers in maps that are filled below.
+    this.#server = new GrpcServer({
+      clock,
+      tls,
+      listener,
+      requestBytesMax,
+      uploads: { charge: (bytes, path) => this.#charge(bytes, path), refund: (bytes) => this.#allowance.free(bytes) },
+      methods: this.#methods,
+      errorOf: (cause, path) => this.#errorOf(cause, path),
+      http1: this.#newGateway(),
+    });
+    this.#serveUnaryMethods();
+    this.#serveHealth(cluster);
+    this.#serveStreams();
+  }
+
+  #newGateway(): RequestListener {
+    const { service, cluster, clock } = this.#options;
+    return gateway({
       calls: this.#unary,
-      admit: (call, response) => {
-        if (needsNoToken(this.#gate, call.path)) return;
-        this.#admit(call);
-        if (!tokens.isNeeded) return;
-        this.#jsonCalls.set(response, call);
-        response.once('close', () => this.#jsonCalls.delete(response));
-      },
+      admit: (call, response) => this.#admitJson(call, response),
       isKeyHolder: (request) => this.#server.isKeyHolder(request),
       onFailed: (cause, peer) => this.#recordFailedLogin(cause, peer),
       encode: (response) => this.#encode(response),
       watch: (write, fail) => this.#newWatch((...parts) => write(Buffer.concat(parts)), fail),
-      errorOf,
+      errorOf: (cause, path) => this.#errorOf(cause, path),
       hasLeader: () => this.#hasLeader(),
       isServing: () => cluster.status() !== undefined,
       requestBytesMax: (path) => (needsNoToken(this.#gate, path) ? smallRequestBytes : requestBytesMax),
@@ -203,24 +207,30 @@ export class EtcdServer {
       allowance: this.#allowance,
       clock,
     });
-    const uploads = {
-      charge: (bytes: number, path: string) => this.#charge(bytes, path),
-      refund: (bytes: number) => this.#allowance.free(bytes),
-    };
-    const methods = this.#methods;
-    this.#server = new GrpcServer({ clock, tls, listener, requestBytesMax, uploads, methods, errorOf, http1 });
+  }
 
-    // Register the unary methods.
+  #serveUnaryMethods(): void {
+    const parts = this.#parts;
     const { lock, election } = calls.lockCalls(parts);
+    const { Authenticate: login, ...otherAuthCalls } = calls.authCalls(parts);
     this.#serve('etcdserverpb.KV', calls.kvCalls(parts));
     this.#serve('etcdserverpb.Lease', calls.leaseCalls(parts));
     this.#serve('etcdserverpb.Maintenance', calls.maintenanceCalls(parts));
     this.#serve('etcdserverpb.Cluster', calls.clusterCalls(parts));
-    this.#serve('etcdserverpb.Auth', calls.authCalls(parts));
+    this.#serve('etcdserverpb.Auth', otherAuthCalls);
     this.#serve('v3lockpb.Lock', lock);
     this.#serve('v3electionpb.Election', election);
-    // Replace the method that `#serve` registered for logins with one that also records wrong passwords.
-    const login = this.#unary.get(loginPath) as UnaryCall;
+    this.#serveLogin(login as UnaryCall);
+    // The gateway renews a lease with a single request, whereas gRPC uses a stream.
+    this.#unary.set(keepAlivePath, async (request) => {
+      this.#admitRenewal();
+      return calls.renewLease(parts, request);
+    });
+  }
+
+  /** Registers the login, which needs no token and records wrong passwords. The gateway does that in `onFailed`. */
+  #serveLogin(login: UnaryCall): void {
+    this.#unary.set(loginPath, login);
     this.#methods.set(loginPath, (call) =>
       serveUnary(call, (request, clientGone) =>
         login(request, clientGone).then(
@@ -232,14 +242,6 @@ export class EtcdServer {
         ),
       ),
     );
-    // The gateway renews a lease with a single request. gRPC uses a stream, which is registered below.
-    this.#unary.set('/etcdserverpb.Lease/LeaseKeepAlive', async (request) => {
-      this.#admitRenewal();
-      return calls.renewLease(parts, request);
-    });
-
-    this.#serveHealth(cluster);
-    this.#serveStreams();
   }
 
   /** Registers gRPC's standard health service, whose status is refreshed at the start of each of its calls. */
@@ -257,7 +259,7 @@ export class EtcdServer {
   #serveStreams(): void {
     const parts = this.#parts;
     this.#methods.set('/etcdserverpb.Watch/Watch', (call) => this.#watch(call));
-    this.#methods.set('/etcdserverpb.Lease/LeaseKeepAlive', (call) => this.#keepAlive(call));
+    this.#methods.set(keepAlivePath, (call) => this.#keepAlive(call));
     this.#methods.set('/etcdserverpb.Maintenance/Snapshot', (call) =>
       this.#serveStream(call, calls.snapshotCall(parts)),
     );
@@ -270,7 +272,7 @@ export class EtcdServer {
     this.#isClosed = false;
     try {
       const listening = await this.#server.start(bind);
-      if (!this.#isClosed) this.#endLeaderlessStreams();
+      if (!this.#isClosed) this.#leaderCheck.start();
       return listening;
     } catch (cause) {
       const problem = cause instanceof Error ? cause.message : String(cause);
@@ -286,7 +288,7 @@ export class EtcdServer {
   /** Stops the server. Open calls get `graceMs` to finish, and are then cut off. */
   close(graceMs = graceMsDefault): Promise<void> {
     this.#isClosed = true;
-    this.#cancelLeaderCheck();
+    this.#leaderCheck.stop();
     return this.#server.close(graceMs);
   }
 
@@ -351,8 +353,8 @@ export class EtcdServer {
     // If the client requires a leader and there is none, accept the stream anyway and let the next periodic check end
     // it, with a limit of 1 ms. A client that is refused immediately would retry without a pause.
     // The status is `noLeaderHere`, because etcd's Go client gives up a watch after `noLeader` instead of resuming it.
-    const forMs = this.#hasLeader() ? leaderlessMs : 1;
-    if (needsLeader(call)) this.#streamsNeedingLeader.set(call, [forMs, etcdErrors.noLeaderHere]);
+    const afterMs = this.#hasLeader() ? leaderlessMs : 1;
+    if (needsLeader(call)) this.#leaderCheck.add(call, { afterMs, status: etcdErrors.noLeaderHere });
     const stream = this.#newWatch(
       (...parts) => call.send(...parts),
       (cause) => call.fail(cause),
@@ -376,7 +378,7 @@ export class EtcdServer {
   #keepAlive(call: GrpcCall): CallHandlers {
     this.#admit(call);
     this.#admitRenewal();
-    this.#streamsNeedingLeader.set(call, [renewalLeaderlessMs, etcdErrors.noLeader]);
+    this.#leaderCheck.add(call, { afterMs: renewalLeaderlessMs, status: etcdErrors.noLeader });
     let renewals = 0;
     let isEnding = false;
     const sendRenewed = (response: Response): void => {
@@ -449,10 +451,19 @@ export class EtcdServer {
     if (needsLeader(call) && !this.#hasLeader()) throw new StatusError(etcdErrors.noLeader);
   }
 
+  /** Like `#admit`, for a call of the gateway. Its response is destroyed if its token is withdrawn. */
+  #admitJson(call: Asking, response: ServerResponse): void {
+    if (needsNoToken(this.#gate, call.path)) return;
+    this.#admit(call);
+    if (!this.#gate.tokens.isNeeded) return;
+    this.#jsonCalls.set(response, call);
+    response.once('close', () => this.#jsonCalls.delete(response));
+  }
+
   /** Like `#admit`. If the client requires a leader, the stream also ends later if there is none for too long. */
   #admitStream(call: GrpcCall): void {
     this.#admit(call);
-    if (needsLeader(call)) this.#streamsNeedingLeader.set(call, [leaderlessMs, etcdErrors.noLeader]);
+    if (needsLeader(call)) this.#leaderCheck.add(call, { afterMs: leaderlessMs, status: etcdErrors.noLeader });
   }
 
   /**
@@ -461,29 +472,11 @@ export class EtcdServer {
    * @throws StatusError
    */
   #admitRenewal(): void {
-    if (this.#pollLeaderless(renewalLeaderlessMs)) throw new StatusError(etcdErrors.noLeader);
+    if (this.#leaderCheck.measureOutage() >= renewalLeaderlessMs) throw new StatusError(etcdErrors.noLeader);
   }
 
   #hasLeader(): boolean {
     return this.#options.cluster.status()?.leader !== undefined;
-  }
-
-  /** Updates `#leaderSeenAt`, and returns whether no leader has been seen for at least `forMs`. */
-  #pollLeaderless(forMs: Millis): boolean {
-    const now = this.#options.clock.now();
-    if (this.#hasLeader()) this.#leaderSeenAt = now;
-    return now - this.#leaderSeenAt >= forMs;
-  }
-
-  /** Ends the streams that have been without a leader for too long, and schedules itself again. */
-  #endLeaderlessStreams(): void {
-    const { clock } = this.#options;
-    this.#pollLeaderless(0); // Keeps `#leaderSeenAt` current even if there are no streams.
-    for (const [call, [forMs, status]] of this.#streamsNeedingLeader) {
-      if (this.#pollLeaderless(forMs)) call.end(status);
-      if (call.isOver) this.#streamsNeedingLeader.delete(call);
-    }
-    this.#cancelLeaderCheck = clock.wakeAt(clock.now() + leaderCheckMs, () => this.#endLeaderlessStreams());
   }
 
   /** Converts an error to a status. An unexpected error is logged, because the client is not told its details. */
