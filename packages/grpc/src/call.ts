@@ -8,7 +8,7 @@
 // `MessageReader` reassembles the messages. `serveUnary` covers the common case of one request and one response.
 //
 // Two budgets keep one client from starving the others. Buffered bytes are charged to the connection's `MemoryShare`,
-// and the call fails if that is exhausted. CPU time is handed out in short "turns" (see `Turns` in server.ts), and a
+// and the call fails if that is exhausted. CPU time is handed out in short "turns" (see `Turns` in turns.ts), and a
 // client whose turn is over must wait for its next one.
 import { smallRequestBytes } from '@grp/core/internal';
 import { literalHeader, type Headers } from './http2/headers.ts';
@@ -223,7 +223,7 @@ export class GrpcCall implements StreamHandlers {
     if (this.#messages.isIncomplete) unfinishedReaders.set(this, this.#messages);
     if (!this.isOver) return taken;
     // The call has ended meanwhile. Free whatever the reader has buffered since, and discard the remaining bytes.
-    this.#messages.close();
+    this.#messages.discard();
     return bytes.length;
   }
 
@@ -295,7 +295,7 @@ export class GrpcCall implements StreamHandlers {
 
   #close(): void {
     this.isOver = true;
-    this.#messages.close();
+    this.#messages.discard();
     try {
       this.#handlers?.onClose?.();
     } catch (cause) {
@@ -354,7 +354,7 @@ class MessageReader {
       this.#hold(bytes);
       if (this.#bytes < this.#neededBytes) return bytes.length;
       all = Buffer.concat(this.#parts);
-      this.close();
+      this.discard();
     }
 
     let at = 0;
@@ -379,8 +379,8 @@ class MessageReader {
     return this.#bytes > 0;
   }
 
-  /** Discards the buffered chunks and frees their memory. The reader can still be used afterwards. */
-  close(): void {
+  /** Discards the buffered chunks and frees their memory. */
+  discard(): void {
     this.#options.memory.free(this.#bytes + this.#parts.length * partBytes);
     this.#charge?.refund();
     this.#bytes = 0;
@@ -468,10 +468,8 @@ export function serveUnary(call: GrpcCall, respond: UnaryResponse): CallHandlers
 class UnaryHandlers implements CallHandlers {
   readonly #call: GrpcCall;
   readonly #respond: UnaryResponse;
-  #hasRequest = false;
-  #hasResponded = false;
-  /** Whether the call ended before `#respond` had resolved. */
-  #hasEndedEarly = false;
+  /** A call is `cancelled` if it has ended before `#respond` resolved. The last two phases are final. */
+  #phase: 'awaiting-request' | 'working' | 'responded' | 'cancelled' = 'awaiting-request';
   /** Created on demand, because most methods never ask for a signal, and it costs more than the rest of the call. */
   #controller: AbortController | undefined;
 
@@ -482,11 +480,13 @@ class UnaryHandlers implements CallHandlers {
 
   onMessage(request: Buffer): void {
     const call = this.#call;
-    if (this.#hasRequest) return call.fail(refusal(status.INTERNAL, 'the call has more than one request'));
-    this.#hasRequest = true;
+    if (this.#phase !== 'awaiting-request') {
+      return call.fail(refusal(status.INTERNAL, 'the call has more than one request'));
+    }
+    this.#phase = 'working';
     this.#respond(request, () => this.#goneSignal())
       .then((response) => {
-        this.#hasResponded = true;
+        if (this.#phase === 'working') this.#phase = 'responded';
         if (typeof response === 'function') return call.respondLater(response);
         call.send(...response);
         return call.end();
@@ -496,18 +496,20 @@ class UnaryHandlers implements CallHandlers {
   }
 
   onEnd(): void {
-    if (this.#hasRequest) return;
-    this.#call.fail(new StatusError({ code: status.INVALID_ARGUMENT, details: 'the call has no request' }));
+    if (this.#phase === 'awaiting-request') {
+      this.#call.fail(refusal(status.INVALID_ARGUMENT, 'the call has no request'));
+    }
   }
 
   onClose(): void {
-    this.#hasEndedEarly = !this.#hasResponded;
-    if (this.#hasEndedEarly) this.#controller?.abort();
+    if (this.#phase === 'responded') return;
+    this.#phase = 'cancelled';
+    this.#controller?.abort();
   }
 
   #goneSignal(): AbortSignal {
     this.#controller ??= new AbortController();
-    if (this.#hasEndedEarly) this.#controller.abort();
+    if (this.#phase === 'cancelled') this.#controller.abort();
     return this.#controller.signal;
   }
 }

@@ -24,6 +24,7 @@ import { type GrpcStatus, StatusError, status } from './status.ts';
 import { Http2Connection, outputBytes, turnMs } from './http2/connection.ts';
 import { preface } from './http2/frames.ts';
 import { Queue, type Http2Stream, type MemoryPool, type StreamHandlers } from './http2/stream.ts';
+import { Turns } from './turns.ts';
 
 /** The server's certificate and private key, in PEM format. */
 export interface GrpcServerTls {
@@ -310,99 +311,6 @@ function contextOf({ cert, key, ca }: GrpcServerTls) {
   return { cert, key, ...(ca && { ca, ...clientCheck }) };
 }
 
-/** How long the connections of one address may run in each round of `Turns`. */
-const addressBudgetMs: Millis = 1;
-/** How long all clients together may run in each round, before the rest of the process gets to run. */
-const roundBudgetMs: Millis = 2;
-
-/** The pending work of one client address. */
-interface AddressQueues {
-  /** The time that the address has used in the current round. */
-  usedMs: Millis;
-  /** Work that has not run yet. */
-  readonly waiting: Queue<() => boolean>;
-  /** Work that has run but is not done. It has a lower priority, so that small requests don't wait for large ones. */
-  readonly unfinished: Queue<() => boolean>;
-}
-
-/**
- * A cooperative round-robin scheduler for the work of clients. It groups work by IP address, so that a client gains
- * nothing by opening many connections.
- *
- * Time is divided into rounds, one for each iteration of the event loop. Work runs immediately as long as its address
- * and the round both have budget left, and otherwise waits for a later round. Running work is never interrupted, so it
- * must return false after a short time if it has more to do. A connection does so after about `turnMs` (0.5 ms).
- */
-export class Turns {
-  readonly #now: () => Millis;
-  /** Runs a function after pending I/O events. This is `setImmediate`, except in tests. */
-  readonly #later: (run: () => void) => void;
-  /** The active addresses, in the order in which the next round serves them. */
-  readonly #byAddress = new Map<string, AddressQueues>();
-  /** The time that all addresses have used in the current round. */
-  #usedMs: Millis = 0;
-
-  constructor(now: () => Millis, later: (run: () => void) => void) {
-    this.#now = now;
-    this.#later = later;
-  }
-
-  /** Calls `work` repeatedly until it returns true, starting immediately if the budgets allow it. */
-  run(address: string, work: () => boolean): void {
-    let queues = this.#byAddress.get(address);
-    if (queues === undefined) {
-      queues = { usedMs: 0, waiting: new Queue(), unfinished: new Queue() };
-      if (this.#byAddress.size === 0) this.#later(() => this.#runRound());
-      this.#byAddress.set(address, queues);
-    }
-    queues.waiting.push(work);
-    this.#serveAll(queues);
-  }
-
-  #runRound(): void {
-    this.#usedMs = 0;
-    for (const [address, queues] of Array.from(this.#byAddress)) {
-      if (this.#usedMs >= roundBudgetMs) break;
-      queues.usedMs = 0;
-      // Run one item from each queue regardless of the budget, so that new work cannot starve unfinished work.
-      for (const queue of [queues.waiting, queues.unfinished]) {
-        if (queue.first !== undefined) this.#serve(queues, queue, queue.first);
-      }
-      this.#serveAll(queues);
-      // Move the address to the back of the line, or forget it if it has no work left.
-      this.#byAddress.delete(address);
-      if (nextOf(queues) !== undefined) this.#byAddress.set(address, queues);
-    }
-    if (this.#byAddress.size > 0) this.#later(() => this.#runRound());
-  }
-
-  /** Runs the work of one address until none is left or a budget is used up. */
-  #serveAll(queues: AddressQueues): void {
-    for (let next = nextOf(queues); next !== undefined; next = nextOf(queues)) {
-      if (queues.usedMs >= addressBudgetMs || this.#usedMs >= roundBudgetMs) return;
-      this.#serve(queues, ...next);
-    }
-  }
-
-  #serve(queues: AddressQueues, queue: AddressQueues['waiting'], work: () => boolean): void {
-    const startedAt = this.#now();
-    queue.shift();
-    if (!work()) queues.unfinished.push(work);
-    const used = this.#now() - startedAt;
-    queues.usedMs += used;
-    this.#usedMs += used;
-  }
-}
-
-/** Returns the address's next item of work with the queue that holds it, preferring work that has not run yet. */
-function nextOf({
-  waiting,
-  unfinished,
-}: AddressQueues): readonly [AddressQueues['waiting'], () => boolean] | undefined {
-  const queue = waiting.first === undefined ? unfinished : waiting;
-  return queue.first && [queue, queue.first];
-}
-
 /** The maximum number of concurrent calls on a connection. It is high because watches and lock waits stay open. */
 const callsMax = 10_000;
 /** A client that sends no frame is pinged after `pingAfterMs`, and disconnected after `silenceMs`. */
@@ -422,11 +330,11 @@ class GrpcConnection {
   readonly #turns: Turns;
   readonly #callOptions: CallOptions;
   /** When the last complete frame was processed. */
-  #heardAt: Millis;
-  /** The connection's frame count at `#heardAt`. */
+  #lastFrameAt: Millis;
+  /** The connection's frame count at `#lastFrameAt`. */
   #frames = 0;
   /** Whether received frames are waiting for the client's turn. The socket is paused meanwhile, as backpressure. */
-  #isBusy = false;
+  #isAwaitingTurn = false;
   /** Resolves when the most recently queued decompression has finished. */
   #lastDecompression: Promise<unknown> = Promise.resolve();
   /** Functions that each build and send a response, and are waiting for the client's turn. */
@@ -446,7 +354,7 @@ class GrpcConnection {
     this.#turns = turns;
     this.#socket = socket;
     this.#options = options;
-    this.#heardAt = clock.now();
+    this.#lastFrameAt = clock.now();
     this.#http2 = new Http2Connection({
       now: () => clock.now(),
       pool,
@@ -455,24 +363,30 @@ class GrpcConnection {
       onOutput: () => this.#onOutput(),
     });
     const { requestBytesMax, uploads, errorOf } = options;
-    const { memory } = this.#http2;
-    const isLate = (): boolean => this.#http2.isLate;
-    const [inTurn, later, peer] = [this.#queueDecompression, this.#queueResponse, socket.remoteAddress ?? ''];
-    const isKeyHolder = options.listener?.isKeyHolder(socket) === true;
-    this.#callOptions = { peer, isKeyHolder, requestBytesMax, uploads, errorOf, memory, later, inTurn, isLate };
+    this.#callOptions = {
+      peer: socket.remoteAddress ?? '',
+      isKeyHolder: options.listener?.isKeyHolder(socket) === true,
+      requestBytesMax,
+      uploads,
+      errorOf,
+      memory: this.#http2.memory,
+      later: this.#queueResponse,
+      inTurn: this.#queueDecompression,
+      isLate: () => this.#http2.isLate,
+    };
 
     socket.on('data', (bytes) => {
       if (this.#http2.isOver) return;
       this.#http2.receive(bytes);
-      if (this.#isBusy) return;
-      this.#isBusy = true;
+      if (this.#isAwaitingTurn) return;
+      this.#isAwaitingTurn = true;
       this.#turns.run(socket.remoteAddress ?? '', this.#proceed);
       // `#proceed` has cleared the flag if it could process everything right away.
-      if (this.#isBusy) socket.pause();
+      if (this.#isAwaitingTurn) socket.pause();
     });
     socket.on('drain', () => {
       this.#http2.setBlocked(false);
-      if (!this.#isBusy) socket.resume();
+      if (!this.#isAwaitingTurn) socket.resume();
     });
     socket.on('error', () => {});
     socket.on('close', () => this.#http2.close());
@@ -490,7 +404,7 @@ class GrpcConnection {
 
   /** Pings a silent client, and disconnects it if it stays silent. Also ends calls that the client has let stall. */
   check(): void {
-    const silentMs = this.#options.clock.now() - this.#heardAt;
+    const silentMs = this.#options.clock.now() - this.#lastFrameAt;
     if (silentMs >= silenceMs) this.#socket.destroy();
     else if (silentMs >= pingAfterMs) this.#http2.ping();
     this.#http2.endStuck();
@@ -501,11 +415,11 @@ class GrpcConnection {
   readonly #proceed = (): boolean => {
     const isDone = this.#http2.proceed();
     const { frames, isOver } = this.#http2;
-    if (frames > this.#frames) this.#heardAt = this.#options.clock.now();
+    if (frames > this.#frames) this.#lastFrameAt = this.#options.clock.now();
     this.#frames = frames;
     if (isOver) this.#scheduleFlush();
     if (isDone) {
-      this.#isBusy = false;
+      this.#isAwaitingTurn = false;
       if (this.#socket.isPaused() && !this.#socket.writableNeedDrain) this.#socket.resume();
     }
     return isDone;

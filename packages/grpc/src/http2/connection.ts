@@ -125,10 +125,8 @@ export class Http2Connection implements StreamHost {
   #hasSettings = false;
   /** Whether the socket is full (see `setBlocked`). */
   #isBlocked = false;
-  /** Set by `shutDown`. */
-  #isClosing = false;
-  /** Set by `close`. */
-  #isOver = false;
+  /** `shutDown` leads to `draining`, in which the open calls finish. `close` leads to `closed` from any phase. */
+  #phase: 'open' | 'draining' | 'closed' = 'open';
 
   constructor(options: Http2ConnectionOptions) {
     this.#options = options;
@@ -153,7 +151,7 @@ export class Http2Connection implements StreamHost {
 
   /** Whether the connection has ended. The caller should write the remaining output and then close the socket. */
   get isOver(): boolean {
-    return this.#isOver || (this.#isClosing && this.#streams.size === 0);
+    return this.#phase === 'closed' || (this.#phase === 'draining' && this.#streams.size === 0);
   }
 
   /** Returns the handlers of all open streams. */
@@ -182,7 +180,7 @@ export class Http2Connection implements StreamHost {
     this.#undelivered = undefined;
     try {
       if (rest !== undefined) this.#deliver(rest.stream, rest.data, rest.isLast);
-      while (!this.#isOver) {
+      while (this.#phase !== 'closed') {
         if (this.#undelivered !== undefined) return false;
         const frame = this.#reader.next();
         if (frame === undefined) return true;
@@ -223,14 +221,14 @@ export class Http2Connection implements StreamHost {
 
   /** Starts a graceful shutdown: sends GOAWAY and refuses new calls, but lets the open calls finish. */
   shutDown(): void {
-    if (this.#isClosing || this.#isOver) return;
-    this.#isClosing = true;
+    if (this.#phase !== 'open') return;
+    this.#phase = 'draining';
     this.#goAway(errorCodes.none, '');
   }
 
   /** Cancels all streams, because the socket has closed or is about to be closed. */
   close(): void {
-    this.#isOver = true;
+    this.#phase = 'closed';
     this.#undelivered = undefined;
     for (const stream of this.#streams.values()) {
       this.#forget(stream);
@@ -324,7 +322,6 @@ export class Http2Connection implements StreamHost {
 
   /** Handles one frame from the client. Throws an `Http2Error` for a violation that must end the connection. */
   #take(frame: Frame): void {
-    if (this.#isOver) return;
     const { type, stream } = frame;
     if (this.#block !== undefined && (type !== frameTypes.continuation || stream !== this.#block.stream)) {
       throw new Http2Error('protocol', 'a header block is interrupted');
@@ -443,7 +440,8 @@ export class Http2Connection implements StreamHost {
     // The block opens a new stream. Its headers are charged to the client's memory until the stream ends.
     this.#lastStream = id;
     if (this.#headers.isMalformed) return this.#sendNumber(frameTypes.reset, id, errorCodes.protocol);
-    if (this.#isClosing || this.#streams.size >= this.#options.streamsMax || !this.memory.take(this.#headers.bytes)) {
+    const isAccepting = this.#phase === 'open' && this.#streams.size < this.#options.streamsMax;
+    if (!isAccepting || !this.memory.take(this.#headers.bytes)) {
       return this.#sendNumber(frameTypes.reset, id, errorCodes.refusedStream);
     }
     const stream = new Http2Stream(id, headers, this.#headers.bytes, this);

@@ -4,11 +4,12 @@ import { runInNewContext } from 'node:vm';
 import { array, assert, constantFrom, integer, oneof, property, record, uint8Array } from 'fast-check';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
-import { GrpcCall, serveUnary } from '../../src/call.ts';
+import { GrpcCall, serveUnary, type UnaryAnswer } from '../../src/call.ts';
 import { literalHeader } from '../../src/http2/headers.ts';
 import { type Http2Connection, turnMs } from '../../src/http2/connection.ts';
 import type { Http2Stream } from '../../src/http2/stream.ts';
-import { type GrpcMethod, Turns } from '../../src/server.ts';
+import type { GrpcMethod } from '../../src/server.ts';
+import { Turns } from '../../src/turns.ts';
 import { block, frame, number, open, setting, types } from './client.ts';
 
 setFlagsFromString('--expose-gc');
@@ -302,4 +303,40 @@ test('long headers go in several frames', () => {
     { type: types.headers, flags: 1 },
     { type: types.more, flags: 4, content: { length: 20_000 - 16_384 } },
   ]);
+});
+
+/** Opens a unary call, whose method responds when `finish` is called. */
+function unaryCall() {
+  const method = { gone: (): AbortSignal => expect.unreachable(), finish: (): void => {} };
+  const respond: UnaryAnswer = (_, gone) =>
+    new Promise((resolve) => Object.assign(method, { gone, finish: () => resolve([Buffer.alloc(1)]) }));
+  const { receive, sent, connection } = open({
+    serve: (stream) => callOf(stream, connection, (call) => serveUnary(call, respond)),
+  });
+  receive(frame(types.headers, 4, 1, Buffer.concat([block, literalHeader('content-type', 'application/grpc')])));
+  return { method, receive, sent };
+}
+
+test.each([
+  { isCancelled: false, asksEarly: true },
+  { isCancelled: false, asksEarly: false },
+  { isCancelled: true, asksEarly: true },
+  { isCancelled: true, asksEarly: false },
+])('the signal of a unary call aborts only if it ends before its response (%j)', async ({ isCancelled, asksEarly }) => {
+  const { method, receive } = unaryCall();
+  receive(frame(types.data, 1, 1, Buffer.alloc(5)));
+  const early = asksEarly ? method.gone() : undefined;
+  if (isCancelled) receive(frame(types.reset, 0, 1, number(8)));
+  method.finish();
+  await new Promise(setImmediate);
+  expect((early ?? method.gone()).aborted).toBe(isCancelled);
+});
+
+test.each([
+  [0, 'the call has no request'],
+  [2, 'the call has more than one request'],
+])('a unary call with %i requests is refused', (count, details) => {
+  const { receive, sent } = unaryCall();
+  receive(frame(types.data, 1, 1, Buffer.alloc(5 * count)));
+  expect(sent().filter(({ content }) => content.includes(details))).toHaveLength(1);
 });
