@@ -287,3 +287,15 @@ test('a follower that has lost entries counts for no commit until it has recover
   expect(commitAfter({ recoveringLife: 7 })).toBe(before); // b has the entry, but may not vote yet
   expect(commitAfter({})).toBe(match);
 });
+
+test('the status lists votes only while the server stands for election', () => {
+  const script = new Script({ voters: ['a', 'b', 'c', 'd', 'e'], config: bare });
+  script.elect('a');
+  script.among('a', 'b');
+  expect(script.status('a')).toMatchObject({ role: 'candidate', votes: ['b'] });
+  script.lose(({ from }) => from === 'a');
+  script.elect('c');
+  script.deliver();
+  expect(script.status('a')).toMatchObject({ role: 'follower', leader: 'c', votes: [] });
+  expect(script.status('c')).toMatchObject({ role: 'leader', votes: [] });
+});

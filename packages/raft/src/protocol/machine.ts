@@ -81,8 +81,8 @@ export interface RaftStatus extends recovery.RecoveryStatus {
   /** The progress of each follower. Empty unless this server is the leader. */
   readonly followers: Readonly<Record<string, FollowerStatus>>;
   /**
-   * The other servers that granted a vote or pre-vote in this server's latest attempt to be elected. Only meaningful on
-   * a candidate or pre-candidate.
+   * The other servers that granted a vote or pre-vote in this server's current attempt to be elected. Empty unless it
+   * is a candidate or pre-candidate.
    */
   readonly votes: readonly ServerId[];
 }
@@ -174,6 +174,7 @@ export class RaftMachine implements Machine<Input, Effect> {
     const { log, configurations, election, leading } = state;
     // During a recovery, the newest configuration may come from an entry that corruption has removed from the log.
     const known = knownConfiguration(state);
+    const isStanding = state.role === 'candidate' || state.role === 'pre-candidate';
     return {
       id: state.id,
       role: state.role,
@@ -210,7 +211,7 @@ export class RaftMachine implements Machine<Input, Effect> {
           },
         ]),
       ),
-      votes: state.role === 'leader' ? [] : [...election.votes].flatMap(([id, isGranted]) => (isGranted ? id : [])),
+      votes: isStanding ? [...election.votes].flatMap(([id, isGranted]) => (isGranted ? id : [])) : [],
     };
   }
 
