@@ -169,6 +169,16 @@ test('the map: commands there and back, and what is none', () => {
   expect(decodeMapAnswer(map.apply(new Uint8Array([77]))).holds).toBe(false);
 });
 
+test('bytes that are not a response of the map are refused', () => {
+  const map = new MapStateMachine();
+  map.apply(encodeMapCommand({ type: 'put', key: 'k', value: 'blue' }));
+  const response = map.query(encodeMapCommand({ type: 'get', key: 'k' }));
+  expect(decodeMapAnswer(response)).toEqual({ holds: true, value: 'blue' });
+  for (const bytes of [new Uint8Array(0), response.subarray(0, -1), Uint8Array.of(...response, 0)]) {
+    expect(() => decodeMapAnswer(bytes)).toThrow(expect.objectContaining({ code: 'ARGUMENT_INVALID' }));
+  }
+});
+
 test('the presets are valid, and what cannot be is refused', () => {
   for (const preset of Object.values(raftPresets)) expect(raftConfig.resolve(preset)).toBeDefined();
   expect(() => raftConfig.resolve({ heartbeatMs: 100 })).toThrow(/a third of electionTimeoutMs/);

@@ -78,13 +78,19 @@ export function decodeMapCommand(bytes: Uint8Array): MapCommand | undefined {
   return reader.isBroken || reader.remaining > 0 ? undefined : command;
 }
 
-/** Decodes a response of the map. @throws GrpError ARGUMENT_INVALID if the argument is not a `Uint8Array` */
+/** Decodes a response of the map. @throws GrpError ARGUMENT_INVALID if the argument is not such a response */
 export function decodeMapAnswer(bytes: Uint8Array): MapAnswer {
   checkValue('decodeMapAnswer', 'bytes', bytes, is.bytes);
   const reader = new ByteReader(bytes);
   const holds = reader.varint() === 1;
   const hasValue = reader.varint() === 1;
   const value = reader.text();
+  checkValue(
+    'decodeMapAnswer',
+    'bytes',
+    bytes,
+    is.such('a response of the map', () => !reader.isBroken && reader.remaining === 0),
+  );
   return { holds, value: hasValue ? value : undefined };
 }
 
