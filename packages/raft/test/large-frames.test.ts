@@ -29,6 +29,17 @@ test('a large write is freed when the stream is done with it, and the buffer of 
   expect(buffers[0]?.byteLength).toBe(0);
 });
 
+test('a stream without `give` may keep the bytes that it was asked to write', () => {
+  const written: Uint8Array[] = [];
+  const stream = { write: (bytes: Uint8Array) => written.push(bytes) > 0 } as ByteStream;
+  const sender = new FrameSender((bytes) => handOver(stream, bytes));
+  for (const length of [750_000, 1]) {
+    sender.frame((writer) => writer.raw(new Uint8Array(length)));
+    sender.flush();
+  }
+  expect(written.map(({ length }) => length)).toEqual([750_004, 5]);
+});
+
 test('a codec that is used for many lists encodes each like a new codec', () => {
   const payloads = new PayloadCodec();
   const listOf = (length: number): readonly Entry[] => {

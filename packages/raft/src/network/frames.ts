@@ -143,7 +143,9 @@ export class FrameSender {
  * long one.
  */
 export function handOver(stream: ByteStream, bytes: Uint8Array): boolean {
-  if (bytes.length >= largeBytesMin && stream.give !== undefined) return stream.give(bytes, () => freeBuffer(bytes));
+  // An application's own stream may keep the bytes of a `write`. Only `give` shows that it tells the two ways apart.
+  if (stream.give === undefined) return stream.write(bytes);
+  if (bytes.length >= largeBytesMin) return stream.give(bytes, () => freeBuffer(bytes));
   const hasRoom = stream.write(bytes);
   freeBuffer(bytes); // `write` has made a copy
   return hasRoom;
