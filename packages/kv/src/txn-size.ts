@@ -115,6 +115,33 @@ function nestedIn(reader: ByteReader): Uint8Array | undefined {
   });
 }
 
+/**
+ * Counts the comparisons and operations of an encoded `TxnRequest`, at all depths. That includes a nested transaction
+ * that a later one in the same operation replaces, because the decoder builds it too.
+ */
+export function itemsOfEncodedTxn(txn: Uint8Array): number {
+  const reader = new ByteReader(txn);
+  let items = 0;
+  const readOperation = (): void => {
+    while (reader.remaining > 0) {
+      const tag = reader.varint();
+      if (tag === nestedTag) reader.nested(readTxn);
+      else skipField(reader, tag);
+    }
+  };
+  const readTxn = (): void => {
+    while (reader.remaining > 0) {
+      const tag = reader.varint();
+      const isOperation = tag === successTag || tag === failureTag;
+      if (isOperation || tag === compareTag) items++;
+      if (isOperation) reader.nested(readOperation);
+      else skipField(reader, tag);
+    }
+  };
+  readTxn();
+  return items;
+}
+
 function skipField(reader: ByteReader, tag: number): void {
   const wireType = tag & 7;
   if (isBytesTag(tag)) reader.skip(reader.varint());

@@ -5,18 +5,20 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { create, equalBytes } from '@grp/core/internal';
+import { ByteWriter } from '@grp/core/wire';
 import { expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../src/bytes.ts';
 import { kvError } from '../src/errors.ts';
 import { answerBinaryRequest, binaryType, decodeResponse, encodeCommandRequest } from '../src/http/binary.ts';
-import { answerKvRequest, commandDocument, type JsonObject } from '../src/http/documents.ts';
+import { answerKvRequest, commandDocument, jsonObjectsMax, type JsonObject } from '../src/http/documents.ts';
 import { httpTransport } from '../src/http/transport.ts';
 import { connectKv, type Kv } from '../src/index.ts';
 import { PutRequest, TxnRequest } from '../src/messages.ts';
+import { bytesTag } from '../src/tags.ts';
 import { oneServer } from './support/one-server.ts';
 
 /** A server whose status `offers` bytes or not, and which treats them as `bytes` says. It records each request. */
-async function serve(how: { offers: boolean; bytes: 'taken' | 'refused' | 'page' }) {
+async function serve(how: { offers: boolean; bytes: 'taken' | 'refused' | 'page' | 'cut'; type?: string }) {
   const { service } = oneServer();
   const seen: string[] = [];
   const server = createServer(async (request, response) => {
@@ -35,9 +37,10 @@ async function serve(how: { offers: boolean; bytes: 'taken' | 'refused' | 'page'
         response.end(JSON.stringify(await answerKvRequest(service, { name, body: document }, {})));
       } else if (how.bytes === 'refused') response.writeHead(415).end();
       else if (how.bytes === 'page') response.setHeader('content-type', 'text/html').end();
+      else if (how.bytes === 'cut') response.setHeader('content-type', binaryType).end();
       else {
         const bytes = await answerBinaryRequest(service, { name, body }, {});
-        response.setHeader('content-type', binaryType).end(bytes);
+        response.setHeader('content-type', how.type ?? binaryType).end(bytes);
       }
     } catch (error) {
       response.writeHead(409).end(JSON.stringify({ error }));
@@ -83,8 +86,18 @@ test('a client goes on with JSON if bytes are refused in spite of the offer', as
   expect(seen).toEqual(['range bytes', 'range json', 'batch json', 'put json', 'range json']);
 });
 
-test('the empty page of a proxy is not taken for a missing key', async () => {
-  const { servers } = await serve({ offers: true, bytes: 'page' });
+test('a client reads a response to whose content type a proxy has added a charset', async () => {
+  const { servers, seen } = await serve({ offers: true, bytes: 'taken', type: `${binaryType}; charset=utf-8` });
+  await using kv = connectKv({ servers });
+  await writeAndRead(kv);
+  expect(seen).toEqual(['batch bytes', 'put bytes', 'range bytes']);
+});
+
+test.each([
+  { what: 'the empty page of a proxy', bytes: 'page' },
+  { what: 'a response that has lost its body', bytes: 'cut' },
+] as const)('$what is not taken for a missing key', async ({ bytes }) => {
+  const { servers } = await serve({ offers: true, bytes });
   await using kv = connectKv({ servers });
   await kv.members();
   await expect(kv.get('a', { timeoutMs: 300 })).rejects.toMatchObject({ code: 'KV_UNAVAILABLE' });
@@ -143,4 +156,17 @@ test('a server refuses malformed bytes, a wrong request id and an oversized tran
     await expect(answerBinaryRequest(service, { name, body }, {})).rejects.toMatchObject({ code });
   }
   expect(service.revision).toBe(1);
+});
+
+test('a binary transaction may have as many objects as one in JSON, even if the decoder drops them', async () => {
+  const { service } = oneServer();
+  const field = (number: number, ...parts: Uint8Array[]): Uint8Array =>
+    new ByteWriter().u8(bytesTag(number)).bytes(Buffer.concat(parts)).finish();
+  // The only operation has two nested transactions. The second one is empty, and replaces the first.
+  const ask = (comparisons: number): Promise<Uint8Array> => {
+    const first = field(4, Buffer.alloc(2 * comparisons, field(1)));
+    return answerBinaryRequest(service, { name: 'txn', body: field(1, field(2, first, field(4))) }, {});
+  };
+  expect(decodeResponse(await ask(1_000)).revision).toBe(1);
+  await expect(ask(jsonObjectsMax)).rejects.toMatchObject({ code: 'KV_REQUEST_INVALID' });
 });

@@ -13,8 +13,8 @@ import type { CommandRequest } from '../codec.ts';
 import { RangeRequest, RangeResponse } from '../messages.ts';
 import { isTooOld } from '../positioned-log.ts';
 import { bytesTag } from '../tags.ts';
-import { sizeOfEncodedTxn } from '../txn-size.ts';
-import { commandNamed, commands, invalid, requestIdBytes, type ServingBackend } from './documents.ts';
+import { itemsOfEncodedTxn, sizeOfEncodedTxn } from '../txn-size.ts';
+import { commandNamed, commands, invalid, jsonObjectsMax, requestIdBytes, type ServingBackend } from './documents.ts';
 
 /** The content type of binary requests and responses. A server that takes it lists it in its status. */
 export const binaryType = 'application/x-protobuf';
@@ -32,9 +32,9 @@ const contentField = 1;
 const BinaryRequest = message({ content: blob(contentField), requestId: blob(2) });
 
 /** Apart from `content`, the fields are those that a server adds to a JSON response. */
-export type BinaryResponse = ValueOf<typeof BinaryResponse>;
+export type BinaryResponse = ValueOf<typeof BinaryResponse> & { readonly content: Uint8Array };
 const BinaryResponse = message({
-  content: blob(contentField),
+  content: optional(blob(contentField)),
   revision: uint(2),
   position: optional(uint(3)),
   isTooOld: bool(4),
@@ -71,8 +71,9 @@ export function encodeRangeRequest(request: RangeRequest): Uint8Array {
 /** @throws Error if the body is malformed */
 export function decodeResponse(body: Uint8Array): BinaryResponse {
   const response = decodeShape(BinaryResponse, body);
-  if (response === undefined) throw new Error('its response cannot be read');
-  return response;
+  // A server writes the content last, even if it is empty. Without it, the body has been cut between two fields.
+  if (response?.content === undefined) throw new Error('its response cannot be read');
+  return { ...response, content: response.content };
 }
 
 /**
@@ -121,7 +122,13 @@ async function execute(
   if (requestId.length !== 0 && requestId.length !== requestIdBytes) {
     throw invalid(`requestId must have ${requestIdBytes} bytes`);
   }
-  if (kind === 'txn') await backend.checkTxnSize?.(sizeOfEncodedTxn(content), options);
+  if (kind === 'txn') {
+    await backend.checkTxnSize?.(sizeOfEncodedTxn(content), options);
+    // An empty comparison takes two bytes, but almost a hundred times as many once it is decoded.
+    if (itemsOfEncodedTxn(content) > jsonObjectsMax) {
+      throw invalid(`it has more than ${jsonObjectsMax} comparisons and operations`);
+    }
+  }
   const command = { case: kind, value: decoded(request, content) } as unknown as CommandRequest;
   const id = requestId.length === 0 ? undefined : new Uint8Array(requestId);
   const { revision, value } = await backend.execute(command, { ...options, requestId: id });

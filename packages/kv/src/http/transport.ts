@@ -243,8 +243,8 @@ function linesIn({ response, onBytes }: Response): AsyncIterable<string> {
 }
 
 async function bytesIn({ response, onBytes }: Response): Promise<Uint8Array> {
-  // Many texts, and even an empty body, would pass as Protocol Buffers, so the page of a proxy must be refused here.
-  if (response.headers['content-type'] !== binaryType) {
+  // Many texts would pass as Protocol Buffers, so the page of a proxy must be refused here.
+  if (response.headers['content-type']?.split(';', 1)[0]?.trim().toLowerCase() !== binaryType) {
     response.destroy();
     throw new Error(`its response is not ${binaryType}`);
   }
