@@ -8,27 +8,27 @@
 // 3. It also keeps a "presence" request open, which ends when either process exits or closes the store.
 // 4. When the owner goes away, the others race for the lock. The winner becomes the owner, and the rest go to step 2.
 //
+// shared-port.ts has the protocol on that port.
+//
 // A process that takes over keeps its existing `Kv`, which from then on sends its calls to the process's own port.
 //
 // While a process's event loop is blocked, a helper thread renews its leases. A "lease route" tells that thread how to
 // reach the store, which here depends on who the owner is.
-import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { GrpError, type Clock, type Millis, type OpenOptions } from '@grp/core';
-import { causeText, httpStatuses, parseRecord, sleep, withResolvers } from '@grp/core/internal';
-import { HttpStreams, readWhole } from '@grp/host/api';
+import { causeText, parseRecord, sleep, withResolvers } from '@grp/core/internal';
 import { readOwnText } from '@grp/host/internal';
 import { connectKv, Kv, type KvTransport, type LeaseRoute } from '@grp/kv';
-import { answerKvRequest, httpTransport, kvError, type KvService } from '@grp/kv/internal';
+import { httpTransport, kvError, type KvService } from '@grp/kv/internal';
 import { replaceFile } from '@grp/storage/internal/node';
 import type { Feed, Follower } from './feed.ts';
 import type { SharedTarget } from './lease-shared.ts';
-import { positionOf } from './position-header.ts';
-import { serveWatches } from './watch-route.ts';
+import { createPortServer, followFeed, requestPresence, untilEnd, type Endpoint } from './shared-port.ts';
 
 /** A server in this process that holds the data directory. */
 export interface OwnServer {
@@ -60,24 +60,14 @@ interface SharedOptions extends OpenOptions {
   readonly warn: (code: string, text: string) => void;
 }
 
-/** The content of shared-server.json, which tells the other processes how to reach the owner. */
-interface Endpoint {
-  readonly port: number;
-  /** The bearer token that each request must carry. */
-  readonly secret: string;
-  /** The owner's `SharedOptions.settings`. */
-  readonly settings: string;
-}
-
 const endpointFile = 'shared-server.json';
-const presencePath = '/presence';
-const feedPath = '/feed';
-const bodyBytesMax = 2_000_000;
-const requestMsMax: Millis = 60_000;
+const endpointBytesMax = 2_000_000;
 /** How often a process retries while the directory is locked but no owner responds. */
 const checkIntervalMs: Millis = 50;
-/** The delay after a failed takeover, and also how long `close` waits for a server that is still starting. */
-const failedMs: Millis = 1_000;
+/** The delay after a failed takeover. */
+const takeoverRetryMs: Millis = 1_000;
+/** How long `close` waits for a server that is still starting. */
+const startGraceMs: Millis = 1_000;
 /** If the directory stays locked for this long and no owner responds, assume that its holder does not share it. */
 const endpointWaitMs: Millis = 10_000;
 /**
@@ -164,11 +154,10 @@ class SharedServer {
     if (!(serverOrError instanceof GrpError)) return this.#serve(serverOrError);
 
     // The directory is locked. The file may be missing or stale, so test it by opening the presence request.
-    const endpoint = parseRecord((await readOwnText(this.#file, bodyBytesMax)) ?? '') as Endpoint | undefined;
+    const endpoint = parseRecord((await readOwnText(this.#file, endpointBytesMax)) ?? '') as Endpoint | undefined;
     if (endpoint === undefined) return serverOrError;
     const { signal } = this.#closed;
-    const transport = httpTransport({ token: endpoint.secret });
-    const lines = await transport.get(`127.0.0.1:${endpoint.port}`, presencePath, { signal }).catch(() => undefined);
+    const lines = await requestPresence(endpoint, signal).catch(() => undefined);
     if (lines === undefined) return serverOrError;
     if (endpoint.settings !== settings) {
       warn(
@@ -205,7 +194,7 @@ class SharedServer {
             warn('KV_TAKEOVER_FAILED', `This process cannot take over the store: ${causeText(cause)}`);
           }
           problem = causeText(cause);
-          await sleep(clock, failedMs, signal);
+          await sleep(clock, takeoverRetryMs, signal);
         }
       }
     };
@@ -243,12 +232,7 @@ class SharedServer {
     const { clock, settings } = this.#options;
     const secret = randomBytes(24).toString('base64url');
     const others = new Set<ServerResponse>();
-    const streams = new HttpStreams(clock);
-    const server = process.getBuiltinModule('node:http').createServer({ keepAliveTimeout: 0 }, (request, response) => {
-      respond({ service: own.service, feed: own.feed, clock, secret, others, streams }, request, response).catch(
-        (cause: unknown) => refuse(response, cause),
-      );
-    });
+    const server = createPortServer({ service: own.service, feed: own.feed, clock, secret, others });
     const stop = async (leave: boolean): Promise<void> => {
       // Remove the file while we still hold the lock. Otherwise, we might delete the next owner's file.
       await rm(this.#file, { force: true }).catch(() => {});
@@ -257,9 +241,9 @@ class SharedServer {
     };
 
     // `close` waits for a takeover in progress, and a server that is waiting for its Raft group could hold it up for a
-    // long time. So stop the server if it still has not started `failedMs` after `close`.
+    // long time. So stop the server if it still has not started `startGraceMs` after `close`.
     const giveUp = (): void => void (this.#stopOwn === undefined && own.stop({ leave: false }).catch(() => {}));
-    const cancel = this.#afterClose(failedMs, giveUp);
+    const cancel = this.#afterClose(startGraceMs, giveUp);
     try {
       await once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
       this.#endpoint = { port: (server.address() as AddressInfo).port, secret, settings };
@@ -301,96 +285,4 @@ class SharedServer {
     }
     return send(httpTransport({ token: endpoint.secret }), `127.0.0.1:${endpoint.port}`);
   }
-}
-
-/** Resolves when the response to the presence request ends. */
-async function untilEnd(lines: AsyncIterable<string>): Promise<void> {
-  try {
-    for await (const _ of lines);
-  } catch {
-    // A broken connection also means that the owner is gone.
-  }
-}
-
-/** Passes the values of the owner's feed to `follower`, until the connection ends. */
-async function followFeed({ port, secret }: Endpoint, follower: Follower, signal: AbortSignal): Promise<void> {
-  try {
-    const lines = await httpTransport({ token: secret }).get(`127.0.0.1:${port}`, feedPath, { signal });
-    for await (const line of lines) follower.onValue(JSON.parse(line));
-  } catch {
-    // The owner has no feed, or it is gone. The presence request notices the latter.
-  }
-}
-
-interface ServingParts extends Pick<OwnServer, 'service' | 'feed'> {
-  readonly clock: Clock;
-  readonly secret: string;
-  /** The open presence requests, one for each other process that is connected. */
-  readonly others: Set<ServerResponse>;
-  readonly streams: HttpStreams;
-}
-
-/**
- * Serves one request on the loopback port, in the protocol of `connectKv`. We cannot use the node's regular HTTP API
- * for this, because it may require certificates that the processes do not have.
- */
-async function respond(
-  { service, feed, clock, secret, others, streams }: ServingParts,
-  request: IncomingMessage,
-  response: ServerResponse,
-): Promise<void> {
-  const { url = '', headers } = request;
-  const actual = Buffer.from(headers.authorization ?? '');
-  const wanted = Buffer.from(`Bearer ${secret}`);
-  if (actual.length !== wanted.length || !timingSafeEqual(actual, wanted)) return void response.writeHead(401).end();
-
-  const disconnected = new AbortController();
-  const { signal } = disconnected;
-  response.on('close', () => {
-    others.delete(response);
-    if (!response.writableFinished) disconnected.abort();
-  });
-  if (url === presencePath) {
-    others.add(response);
-    return response.flushHeaders();
-  }
-
-  if (url === feedPath) {
-    if (feed === undefined) return void response.writeHead(404).end();
-    const cancel = feed((value) => void response.write(`${JSON.stringify(value)}\n`));
-    return void response.on('close', cancel);
-  }
-
-  const name = url.replace('/v1/kv/', '');
-  if (name === 'status') {
-    const servers = (await service.members()).map((member) => ({ ...member, id: member.name }));
-    return void response.end(JSON.stringify({ servers, position: service.position }));
-  }
-
-  const bytes = await readWhole(request.iterator({ destroyOnReturn: false }), bodyBytesMax);
-  // Discard the rest of an oversized body, which would block the next request on this connection.
-  request.resume();
-  const body = bytes && parseRecord(bytes.toString());
-  if (body === undefined) {
-    throw kvError('KV_REQUEST_TOO_LARGE', {
-      context: { bytes: headers['content-length'] ?? 'more', max: bodyBytesMax },
-    });
-  }
-
-  if (name !== 'watch') {
-    // Give up before the client does, so that it receives the reason.
-    const timeoutMs = Math.min(0.8 * Number(headers['grp-timeout-ms'] ?? Infinity), requestMsMax);
-    // `position` is a log index from before the client's first attempt, by which the store avoids duplicate writes.
-    const options = { signal, timeoutMs, position: positionOf(headers) };
-    return void response.end(JSON.stringify(await answerKvRequest(service, { name, body }, options)));
-  }
-  return serveWatches(streams, { raw: response }, body, { service, clock });
-}
-
-/** Sends an error response, or breaks the connection if the response has already begun. */
-function refuse(response: ServerResponse, cause: unknown): void {
-  if (response.headersSent) return void response.destroy();
-  const { code, kind, message, hint } =
-    cause instanceof GrpError ? cause : kvError('KV_UNAVAILABLE', { context: { problem: causeText(cause) } });
-  return void response.writeHead(httpStatuses[kind]).end(JSON.stringify({ error: { code, message, hint } }));
 }
