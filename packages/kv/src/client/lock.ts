@@ -150,31 +150,10 @@ export async function acquire(
   const { backend, calls, clock } = client;
   const { value: givenValue = '', ttlMs = defaultTtlMs, waitMs = Infinity } = options;
   const value = valueBytes(givenValue);
-  const taken = (): Error => kvError('KV_LOCK_TAKEN', { context: { name } });
   // A timeout is reported as KV_LOCK_TAKEN if another holder has been seen, and as KV_UNAVAILABLE otherwise.
   let isTaken = false;
-  const timedOut = (): Error => (isTaken ? taken() : lateError(options.timeoutMs));
-
-  /**
-   * Waits until the key created at revision `token` has a permit. Returns the revision from which to watch that key.
-   * @param until the time at which `waitMs` runs out
-   */
-  const waitForTurn = async (lease: KvLease, token: number, signal: AbortSignal, until: number): Promise<number> => {
-    const own = { key: `${name}/${leaseText(lease.id)}`, token };
-    for (;;) {
-      const before = await keysBefore(backend, { name, permits }, token, { signal });
-      if (before.ownLease !== lease.id) throw kvError('KV_LOCK_LOST', { context: { name } });
-      if (before.keys.length < permits) return before.range.fromRevision;
-      isTaken = true;
-      const timeoutMs = until - clock.now();
-      if (timeoutMs <= 0) throw taken();
-      await timed(clock, { signal, timeoutMs }, taken, (waitSignal = signal) =>
-        queues === undefined
-          ? oneDeleted(backend, before, waitSignal)
-          : queues.nextChance({ name, permits }, own, waitSignal),
-      );
-    }
-  };
+  const onTaken = (): void => void (isTaken = true);
+  const timedOut = (): Error => (isTaken ? takenError(name) : lateError(options.timeoutMs));
 
   return timed(clock, options, timedOut, async (signal) => {
     const lease = await KvLease.open(client, ttlMs, { signal }, name);
@@ -186,7 +165,8 @@ export async function acquire(
       const key = `${name}/${leaseText(lease.id)}`;
       const put = create(PutRequest, { key: utf8(key), value, lease: lease.id });
       const { revision: token } = await backend.execute({ case: 'put', value: put }, { signal: abortedOrLost });
-      const fromRevision = await waitForTurn(lease, token, abortedOrLost, until);
+      const waiter = { name, permits, lease, key, token };
+      const fromRevision = await waitForTurn(client, waiter, { signal: abortedOrLost, until, queues, onTaken });
 
       const lock = new KvLock(client, lease, { name, key, token });
       signal?.throwIfAborted();
@@ -210,6 +190,48 @@ export async function acquire(
       cancelWithdrawal();
     }
   });
+}
+
+/** A process in the queue, whose key was created at revision `token`. */
+interface Waiter extends Semaphore {
+  readonly lease: KvLease;
+  readonly key: string;
+  readonly token: number;
+}
+
+interface TurnOptions {
+  readonly signal: AbortSignal;
+  /** The time at which `waitMs` runs out. */
+  readonly until: number;
+  readonly queues: Queues | undefined;
+  /** Called each time that the waiter finds all permits taken. */
+  readonly onTaken: () => void;
+}
+
+/** Waits until the waiter has a permit. Returns the revision from which to watch its key. */
+async function waitForTurn(
+  { backend, clock }: Client,
+  { name, permits, lease, key, token }: Waiter,
+  { signal, until, queues, onTaken }: TurnOptions,
+): Promise<number> {
+  const taken = (): Error => takenError(name);
+  for (;;) {
+    const before = await keysBefore(backend, { name, permits }, token, { signal });
+    if (before.ownLease !== lease.id) throw kvError('KV_LOCK_LOST', { context: { name } });
+    if (before.keys.length < permits) return before.range.fromRevision;
+    onTaken();
+    const timeoutMs = until - clock.now();
+    if (timeoutMs <= 0) throw taken();
+    await timed(clock, { signal, timeoutMs }, taken, (waitSignal = signal) =>
+      queues === undefined
+        ? oneDeleted(backend, before, waitSignal)
+        : queues.nextChance({ name, permits }, { key, token }, waitSignal),
+    );
+  }
+}
+
+function takenError(name: string): Error {
+  return kvError('KV_LOCK_TAKEN', { context: { name } });
 }
 
 /** What is ahead of one key in the queue. */
@@ -313,19 +335,22 @@ async function loseWhenDeleted(client: Client, lock: KvLock, lease: KvLease, fro
   const { backend, clock, watchDelayMs } = client;
   const { signal } = lease;
   const range = { key: utf8(lock.key), rangeEnd: new Uint8Array(0) };
-  const pause = (): Promise<unknown> => sleep(clock, againMs, signal);
+  const pause = (): Promise<void> => sleep(clock, againMs, signal);
   // Resolves with true if the key is deleted. After any other result, the watch may have missed the deletion.
-  const watchFrom = (fromRevision: number): Promise<unknown> =>
+  const watchFrom = (fromRevision: number): Promise<boolean | void> =>
     nextChange(backend, { ...range, fromRevision }, { signal }, isDeletion).catch(pause);
 
   // Most locks are released soon and need no watch, so with remote servers the watch starts after `watchDelayMs`.
   // If the watch is delayed, begin with a read instead of watching from `from`. The read detects a deletion, and also a
   // store that has been replaced in the meantime.
-  let isDeleted = await (watchDelayMs > 0 ? sleep(clock, watchDelayMs, signal) : watchFrom(from));
-  while (isDeleted !== true && !signal.aborted) {
+  if (watchDelayMs > 0) await sleep(clock, watchDelayMs, signal);
+  else if ((await watchFrom(from)) === true) return lease.lose();
+
+  while (!signal.aborted) {
     try {
       const { revision, value } = await backend.range(create(RangeRequest, range), { signal });
-      isDeleted = Number(value.kvs[0]?.createRevision) !== lock.token || (await watchFrom(revision + 1));
+      const hasKey = Number(value.kvs[0]?.createRevision) === lock.token;
+      if (!hasKey || (await watchFrom(revision + 1)) === true) break;
     } catch (cause) {
       // Keep trying during an outage. If it lasts, the renewals fail too, and the lease ends the lock.
       if (codeOf(cause) !== 'KV_UNAVAILABLE') return lease.lose(cause);
