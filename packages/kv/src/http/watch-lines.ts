@@ -143,11 +143,11 @@ async function* unencodedLines(
           noteChanges(progress, line);
           yield line;
         }
-      } else if (isList && progress.reported < 0) {
+      } else if (progress.type === 'list' && !progress.hasCaughtUp) {
         // All watches have caught up for the first time. Say so now rather than at the next heartbeat, because the
         // client waits for this before it saves connections by moving these watches to a stream with others.
-        progress.reported = service.revision;
-        yield { head: { revision: progress.reported, behind: [] }, changes: [] };
+        progress.hasCaughtUp = true;
+        yield { head: { revision: service.revision, behind: [] }, changes: [] };
       } else {
         await new Promise<void>((resolve) => (stream.wake = resolve));
       }
@@ -160,20 +160,22 @@ async function* unencodedLines(
 }
 
 /** What a stream has told its client about the store's revision. */
-interface Progress {
-  readonly isList: boolean;
-  /** The last revision that was sent. For a list, this is -1 until all watches have first caught up. */
-  reported: number;
-  heartbeatAt: Millis;
-}
+type Progress = { heartbeatAt: Millis } & (
+  | { readonly type: 'single'; reportedRevision: number }
+  /** `hasCaughtUp` is set once the client has been told that all watches have sent their backlog. */
+  | { readonly type: 'list'; hasCaughtUp: boolean }
+);
 
 function progressAfter({ head: { revision = 0 } }: Line, isList: boolean): Progress {
-  return { isList, reported: isList ? -1 : revision, heartbeatAt: -Infinity };
+  const heartbeatAt = -Infinity;
+  return isList
+    ? { type: 'list', hasCaughtUp: false, heartbeatAt }
+    : { type: 'single', reportedRevision: revision, heartbeatAt };
 }
 
 /** Records that a line of changes was sent. Does nothing for a list, where a line says nothing about other watches. */
 function noteChanges(progress: Progress, { head }: Line): void {
-  if (!progress.isList) progress.reported = head.revision ?? progress.reported;
+  if (progress.type === 'single') progress.reportedRevision = head.revision ?? progress.reportedRevision;
 }
 
 /**
@@ -185,11 +187,13 @@ function heartbeatLines({ ready }: Stream, progress: Progress, { revision }: KvS
   if (now - progress.heartbeatAt < signOfLifeMs) return [];
   progress.heartbeatAt = now;
 
-  if (progress.isList) return [{ head: { revision, behind: Array.from(ready, ({ id }) => id) }, changes: [] }];
+  if (progress.type === 'list') {
+    return [{ head: { revision, behind: Array.from(ready, ({ id }) => id) }, changes: [] }];
+  }
   if (ready.size > 0) return [];
   const signOfLife = { head: { signOfLifeMs } };
-  if (revision <= progress.reported) return [signOfLife];
-  progress.reported = revision;
+  if (revision <= progress.reportedRevision) return [signOfLife];
+  progress.reportedRevision = revision;
   return [signOfLife, { head: { revision }, changes: [] }];
 }
 
