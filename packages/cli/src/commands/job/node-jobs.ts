@@ -19,7 +19,7 @@ interface JobHost {
 }
 
 /** The jobs that a node runs. */
-interface NodeJobs {
+export interface NodeJobs {
   /** Lets running commands continue for up to `waitMs`, and then stops them. Also waits for pending hook calls. */
   close(waitMs?: Millis): Promise<void>;
 }

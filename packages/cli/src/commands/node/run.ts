@@ -5,7 +5,7 @@
 // 1. Load the jobs file and the user-defined roles, and open the log.
 // 2. Create the node, and retry while its address, host name or disk is not available yet (late-start.ts).
 // 3. Start the node, and wait until it has joined the cluster through a seed, which is an address in `--join`. This
-//    wait is limited by the join timeout.
+//    wait is limited by the join timeout (timed-start.ts).
 // 4. Announce the node: write the ready file and call `onReady`.
 // 5. Start the scheduled jobs, if there are any. A node that was a member before may start them ahead of step 4.
 // 6. Wait for a signal, a stop request or a fatal error. Then stop the jobs and close the node.
@@ -15,23 +15,24 @@
 // from an earlier run, so that it needs no seed.
 import { dirname } from 'node:path';
 import { type LogLevel, systemClock } from '@grp/core';
-import { defined, seedBindHint, withResolvers } from '@grp/core/internal';
+import { defined } from '@grp/core/internal';
 import { readsFlags } from '@grp/host/api';
 import type { Node, NodeLogger, NodeOptions, Role } from '@grp/node';
 import { makeFolder } from '../../client/cluster-state.ts';
 import { consoleFolder } from '../console/page.ts';
-import { cliError } from '../../frame/errors.ts';
 import { toGrpError, armSignals } from '../../frame/exit.ts';
 import { waitFor } from '../../frame/wait.ts';
+import type { NodeJobs } from '../job/node-jobs.ts';
 import { optimizeEarly, setHeapGrowth } from './engine.ts';
 import { whenPresent } from './late-start.ts';
 import type { TerminalView } from './terminal-view.ts';
+import { type StartSettings, TimedStart } from './timed-start.ts';
 
 /**
  * Everything that is needed to run a node process. `cluster up` stores it as JSON, so it contains no secrets, only the
  * names of the files that hold them.
  */
-export interface NodeSpec {
+export interface NodeSpec extends StartSettings {
   readonly options: Omit<NodeOptions, 'logger' | 'keys' | 'keyring' | 'extraRoles' | 'signal' | 'onError'>;
   readonly ownRoles?: readonly OwnRoleSpec[] | undefined;
   readonly logFormat: 'pretty' | 'json';
@@ -45,16 +46,6 @@ export interface NodeSpec {
   readonly jobsFile?: string | undefined;
   /** How long running jobs may continue when the node is asked to stop (default 0). */
   readonly shutdownWaitMs?: number | undefined;
-  /**
-   * How long the node waits for a seed to respond before it fails. The same limit applies separately to the wait for
-   * its address, host name or disk. 0 means no limit.
-   */
-  readonly joinTimeoutMs: number;
-  /**
-   * True if the user has set the timeout explicitly. It then also applies to replicated roles and to nodes that were
-   * members before, which otherwise wait for their seeds without a limit.
-   */
-  readonly isTimeoutGiven?: boolean | undefined;
 }
 
 /** A user-defined role, which is loaded from a module. */
@@ -111,10 +102,9 @@ export interface RunHooks {
  * @throws GrpError the error that stopped the node; CLI_JOIN_TIMEOUT or GMS_NO_GROUP if it did not join in time
  */
 export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
-  const { onReady, view } = hooks;
+  const { view } = hooks;
   const defaultLevel = hooks.isLogHidden === true ? 'silent' : 'info';
-  const { roles } = spec.options;
-  setHeapGrowth(roles);
+  setHeapGrowth(spec.options.roles);
   const interruption = armSignals();
   // Handle SIGHUP from the start, because by default it would kill the process. It is ignored until the node exists.
   let reload = async (): Promise<void> => {};
@@ -138,42 +128,9 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
     view?.follow(node);
     reload = () => reloadNode(node, logger, async () => (await hooks.readLogLevel()) ?? defaultLevel);
 
-    // `node.closed` resolves to the fatal error, if there was one. `stopped` rejects with it instead.
-    const stopped = node.closed.then((cause) => cause && Promise.reject(cause));
-    // Prevent an unhandled rejection: the promise may reject before it is awaited below.
-    stopped.catch(() => {});
-    const interrupted = interruption.wait();
-    const join = limitJoin(node, spec);
-    try {
-      // Steps 3 and 4: start and announce the node. `ended` resolves on a signal or a clean stop, and rejects on a
-      // fatal error or the join timeout. `announced` resolves to true after the announcement, or to false if the node
-      // ends before that.
-      const ended = Promise.race([interrupted, stopped, join.late]).then(() => false);
-      const announced = Promise.race([join.untilReady().then(() => true), ended]).then(async (isReady) => {
-        if (!isReady) return false;
-        const ready = readyDocument(node);
-        if (spec.readyFile !== undefined) await writeReady(spec.readyFile, ready);
-        onReady(ready, node);
-        optimizeEarly(roles);
-        return true;
-      });
-
-      // Step 5: start the jobs.
-      const tags = spec.options.roleOptions?.swim?.tags ?? spec.options.tags;
-      const mayRunJobs = jobs !== undefined && (await untilJobsMayRun(node, announced));
-      const runningJobs = mayRunJobs ? jobsModule?.startJobs(jobs, { node, logger, tags }) : undefined;
-
-      // Step 6: wait for the end. After a failure, running jobs do not get the grace period `shutdownWaitMs`.
-      await Promise.all([announced, ended]).catch(async (cause: unknown) => {
-        if (node.status().state === 'running') await runningJobs?.close();
-        throw cause;
-      });
-      await runningJobs?.close(spec.shutdownWaitMs);
-    } finally {
-      join.cancel();
-      await node.close();
-    }
-    await stopped;
+    const tags = spec.options.roleOptions?.swim?.tags ?? spec.options.tags;
+    const startJobs = jobs && jobsModule && (() => jobsModule.startJobs(jobs, { node, logger, tags }));
+    await serve(node, spec, { onReady: hooks.onReady, interrupted: interruption.wait(), startJobs });
   } finally {
     view?.close();
     process.off('SIGHUP', onHangup);
@@ -181,19 +138,66 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
   }
 }
 
+/** What comes first for a node that starts: it is ready, or a signal or a stop request ends it. */
+type StartOutcome = 'ready' | 'ended';
+
+interface ServeOptions extends Pick<RunHooks, 'onReady'> {
+  /** Resolves on SIGINT or SIGTERM. */
+  readonly interrupted: Promise<void>;
+  /** Undefined if the node has no jobs file. */
+  readonly startJobs: (() => NodeJobs) | undefined;
+}
+
+/** Takes a new node through steps 3 to 6. Rejects on a fatal error or the join timeout, after closing the node. */
+async function serve(node: Node, spec: NodeSpec, { onReady, interrupted, startJobs }: ServeOptions): Promise<void> {
+  // `node.closed` resolves to the fatal error, if there was one.
+  const closed = node.closed.then((cause) => cause && Promise.reject(cause));
+  closed.catch(() => {}); // It may reject before it is awaited.
+  const start = new TimedStart(node, spec);
+  try {
+    // Steps 3 and 4: start and announce the node.
+    const ended = Promise.race([interrupted, closed, start.timedOut]).then((): StartOutcome => 'ended');
+    const announced = Promise.race([start.run().then((): StartOutcome => 'ready'), ended]).then(async (outcome) => {
+      if (outcome === 'ready') await announce(node, spec, onReady);
+      return outcome;
+    });
+
+    // Step 5: start the jobs.
+    const jobs = startJobs !== undefined && (await untilJobsMayRun(node, announced)) ? startJobs() : undefined;
+
+    // Step 6: wait for the end. After a failure, running jobs do not get the grace period `shutdownWaitMs`.
+    await Promise.all([announced, ended]).catch(async (cause: unknown) => {
+      if (node.status().state === 'running') await jobs?.close();
+      throw cause;
+    });
+    await jobs?.close(spec.shutdownWaitMs);
+  } finally {
+    start.cancelTimeout();
+    await node.close();
+  }
+  await closed;
+}
+
+async function announce(node: Node, { readyFile, options }: NodeSpec, onReady: RunHooks['onReady']): Promise<void> {
+  const ready = readyDocument(node);
+  if (readyFile !== undefined) await writeReady(readyFile, ready);
+  onReady(ready, node);
+  optimizeEarly(options.roles);
+}
+
 /**
  * Waits until jobs may start, which is normally when the node has been announced. But jobs need only the role kv, so a
  * node that was a member before starts them as soon as kv is ready, without waiting for its other roles. Returns false
  * if the node ends first.
  */
-async function untilJobsMayRun(node: Node, announced: Promise<boolean>): Promise<boolean> {
+async function untilJobsMayRun(node: Node, announced: Promise<StartOutcome>): Promise<boolean> {
   const hasKv = (): boolean => {
     const { state, wasMember, notReady } = node.status();
     return state === 'running' && wasMember === true && notReady.every(({ role }) => role !== 'kv');
   };
   const polling = new AbortController();
   const kvReady = waitFor(hasKv, { timeoutMs: Infinity, everyMs: 1_000, signal: polling.signal });
-  return (await Promise.race([announced, kvReady]).finally(() => polling.abort())) === true;
+  return (await Promise.race([announced, kvReady]).finally(() => polling.abort())) !== 'ended';
 }
 
 /** Returns a logger that also passes every line to the view, whatever the log level is. */
@@ -235,61 +239,6 @@ async function reloadNode(
       logger.log('error', 'node.reload-failed', { code, message });
     }
   }
-}
-
-/**
- * Applies the join timeout to the start of a node. Returns:
- * - `untilReady`, which starts the node and the timer, and resolves when the node has joined and its roles have
- *   started.
- * - `late`, a promise that rejects if the node has not joined when the timer fires.
- * - `cancel`, which stops the timer.
- */
-function limitJoin(node: Node, { options, joinTimeoutMs, isTimeoutGiven = false }: NodeSpec) {
-  const late = withResolvers<never>();
-  late.promise.catch(() => {}); // prevents an unhandled rejection if nobody is waiting for it
-  let timer: NodeJS.Timeout | undefined;
-  let isWaiting = true;
-  const check = (): void => {
-    // `silentSeeds` lists the seeds that failed. It is undefined if the node has joined or has no seeds.
-    const { silentSeeds, wasMember = false } = node.status();
-    // `isWaiting` is true until `node.joined()` resolves. The default timeout applies only to a new node. An explicit
-    // timeout also applies to a former member, and to a node with Raft groups, whose `joined()` can resolve before any
-    // seed has responded.
-    const isLate = isTimeoutGiven ? isWaiting || silentSeeds !== undefined : isWaiting && !wasMember;
-    if (isLate) late.reject(joinError(node, options, joinTimeoutMs));
-  };
-  return {
-    late: late.promise,
-    async untilReady(): Promise<void> {
-      await node.start();
-      if (joinTimeoutMs > 0) timer = setTimeout(check, joinTimeoutMs);
-      await Promise.race([node.joined(), late.promise]);
-      isWaiting = false;
-      await Promise.race([node.ready(), late.promise]);
-    },
-    cancel: (): void => clearTimeout(timer),
-  };
-}
-
-/**
- * Builds the error for an expired join timeout: CLI_JOIN_TIMEOUT if the node has found no other member, and
- * GMS_NO_GROUP if it has found members but one of its roles has not joined its group.
- */
-function joinError(node: Node, options: NodeSpec['options'], joinTimeoutMs: number): Error {
-  const { silentSeeds, notReady } = node.status();
-  // Prefer a reason that concerns joining: no seed has responded (`no-seed`), the Raft group has not been created or
-  // found (`unfounded`), or the node cannot send to its multicast group (`group`).
-  const waiting = notReady.find(({ code }) => ['no-seed', 'unfounded', 'group'].includes(code)) ?? notReady[0];
-  const { role = options.roles.join(','), reason = '' } = waiting ?? {};
-  const context = { role, seeds: (options.join ?? []).join(', '), timeoutMs: joinTimeoutMs };
-  if (role === 'swim' || (node.swim?.members().length ?? 0) <= 1) {
-    const seeds = silentSeeds?.join(', ') || context.seeds;
-    const details = { context: { ...context, seeds } };
-    const { hint } = cliError('CLI_JOIN_TIMEOUT', details);
-    return cliError('CLI_JOIN_TIMEOUT', { ...details, hint: `${seedBindHint(silentSeeds ?? [])} ${hint}`.trimStart() });
-  }
-  const group = role === 'gms' ? (options.roleOptions?.gms?.group ?? options.group ?? 'default') : role;
-  return cliError('GMS_NO_GROUP', { context: { ...context, group, reason } });
 }
 
 function readyDocument(node: Node): ReadyDocument {
