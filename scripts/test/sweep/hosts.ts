@@ -108,6 +108,8 @@ const fileMethods: Subject<Files>['methods'] & object = {
   close: [],
 };
 
+const unknownLength = { 'put 2.bytesHint NaN': 'It means that the length is unknown.' };
+
 export const dfsSubject = subject<Files, void>({
   entry: openDfs,
   args: (scene) => [{ bind, dataDir: scene.folder(), replicas: 1 }],
@@ -115,6 +117,7 @@ export const dfsSubject = subject<Files, void>({
   works: keepsFiles,
   event: 'servers',
   methods: fileMethods,
+  skipped: unknownLength,
 });
 
 export const openedNodeSubject = subject<node.OpenedNode>({
@@ -140,6 +143,7 @@ export const dfsClientSubject = subject<Files, void>({
     request: [opaque({ kind: 'versions', name: 'works', limit: 1 }), {}],
     destroy: [new Error('enough')],
   },
+  skipped: unknownLength,
   lenient: { 'request 0': 'It answers a wrong request with a refusal.' },
 });
 

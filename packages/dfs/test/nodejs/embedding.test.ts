@@ -336,3 +336,10 @@ test('a put takes a SHA-256 in capitals, and ignores a hint for content whose le
       expect(await client.put('a', content, options)).toMatchObject({ bytes: 1 });
     }
   }));
+
+test('a put takes the length of a chunked upload, which is NaN, as unknown', () =>
+  inStore(async ({ client }) => {
+    const put = (bytesHint: number) => client.put('a', Readable.from([bytes('x')]), { bytesHint });
+    expect(await put(Number(undefined))).toMatchObject({ bytes: 1 });
+    expect(await codeOf(() => put(-1))).toBe('DFS_REQUEST_INVALID');
+  }));

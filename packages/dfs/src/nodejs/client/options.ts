@@ -100,7 +100,7 @@ export interface PutFileOptions
   /**
    * The length of a stream, if it is known. It is not enforced as a limit. With it, small files need fewer round trips,
    * and the put can fail early if the quota or the disks have no room for this length. The servers reserve that room
-   * until the put ends.
+   * until the put ends. `NaN`, such as the number of a missing `Content-Length`, means that the length is unknown.
    */
   readonly bytesHint?: number | undefined;
   /**
@@ -265,7 +265,7 @@ export const putChecks: OptionChecks<PutFileOptions> = {
   partsAt: is.whole(),
   sha256: is.string,
   replicas: is.whole({ min: 1, max: replicasMax }),
-  bytesHint: is.whole(),
+  bytesHint: is.such(is.whole().wanted, (value) => is.whole().holds(value) || Number.isNaN(value)),
   freesPieces: is.boolean,
   onProgress: is.function,
 };
