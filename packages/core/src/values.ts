@@ -323,7 +323,7 @@ function requireLevel(what: string, walk: Walk, level = extendedLevel): string |
 
 const messageHint = 'Send plain objects, lists, texts and numbers, or give a codec of your own.';
 const stateHint =
-  'Give each class in the state a method toJSON, and rebuild its instances in restore. Otherwise, keep only plain data in the state, with each object in one place, or give a codec of your own.';
+  'Give each class in the state a method toJSON, and rebuild its instances in restore. Otherwise, keep only plain data in the state, with each object in one place, or give a codec of your own. Plain data has a number for a Date, a Uint8Array for a Buffer, and a Map for an object without a prototype.';
 
 function notJson(value: unknown, cause: unknown, hint = messageHint): GrpError {
   const why = `: ${causeText(cause).split('\n', 1)[0] ?? ''}`;

@@ -122,7 +122,8 @@ describe('a check of options', () => {
   const check = (options: object) => checkOptions<object>('open', { name: 'a', ...options }, table);
 
   test.each([
-    ['timeout', 'Did you mean timeoutMs?'],
+    ['timeout', 'Did you mean timeoutMs? It takes milliseconds, so multiply seconds by 1,000.'],
+    ['timeoutms', 'Did you mean timeoutMs?'],
     ['key_file', 'Did you mean keyFile?'],
     ['ifAbsent', 'Its options are name, timeoutMs, keyFile, tls, tokenFile.'],
   ])('refuses the unknown option %s with any value, and helps to find the right one', (name, hint) => {

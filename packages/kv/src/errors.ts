@@ -26,8 +26,7 @@ const texts = {
   KV_ANSWER_TOO_LARGE: {
     kind: 'usage',
     message: 'The response would have more than $max bytes.',
-    // The "format level" is a version number of the log, raised only when all servers can read the newer commands.
-    hint: 'Ask for fewer keys at a time: with a limit, or a smaller range. Each key counts 200 bytes more in kv.limits.answerBytesMax. In a transaction that writes, a limit needs format level 6: all servers must run and be upgraded, and host.raft.formatLevelMax must allow it.',
+    hint: 'Ask for fewer keys at a time: with a limit, or a smaller range. Each key counts 200 bytes more in kv.limits.answerBytesMax.',
   },
   KV_TXN_TOO_LONG: {
     kind: 'usage',
@@ -98,7 +97,7 @@ const texts = {
   KV_LEASES_FULL: {
     kind: 'failure',
     message: 'The store has reached its limit of $max leases.',
-    hint: 'Use one lease for all keys of a process, revoke leases that you do not need, or raise kv.limits.leasesMax. Leases of replaced keys are released from format level 6 on: all servers must run and be upgraded, and host.raft.formatLevelMax must allow it.',
+    hint: 'Use one lease for all keys of a process, revoke leases that you do not need, or raise kv.limits.leasesMax.',
   },
 
   // Problems of the servers, or of reaching them.

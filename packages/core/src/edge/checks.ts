@@ -309,7 +309,9 @@ function unknownOption(
   const near = Object.hasOwn(meant, name) ? meant[name] : nearestName(name, known);
   const suggestion = near === undefined ? undefined : prefix + near;
   const others = known.length === 0 ? 'Leave it out.' : `Its options are ${known.join(', ')}.`;
-  const advice = suggestion === undefined ? others : `Did you mean ${suggestion}?`;
+  // Renaming `ttl: 3600` to `ttlMs` would be accepted, and would make the time a thousand times too short.
+  const unit = near === `${name}Ms` ? ' It takes milliseconds, so multiply seconds by 1,000.' : '';
+  const advice = suggestion === undefined ? others : `Did you mean ${suggestion}?${unit}`;
   return edgeError('OPTION_UNKNOWN', {
     context: { call, name: prefix + name, advice, ...(suggestion && { suggestion }) },
   });

@@ -66,7 +66,9 @@ export class SnapshotFailures {
     if (problem === last.problem && clock.now() < last.at + snapshotReportMs) return;
     this.#lastReport = { problem, at: clock.now() };
     const isUnwritable = cause instanceof GrpError && cause.code === 'VALUE_NOT_JSON';
-    const hint = isUnwritable ? `${cause.hint} No data is lost, but the log grows until then.` : undefined;
+    const hint = isUnwritable
+      ? `${cause.hint} If your fix changes the state's JSON, raise the state machine's version too. No data is lost, but the log grows until then.`
+      : undefined;
     report(raftError('RAFT_SNAPSHOT_FAILED', { context: { id, reason }, cause, hint }));
   }
 }
