@@ -64,7 +64,10 @@ export interface RecoveredLog {
   readonly tail: ScanTail;
   /** The point to which the next segment will link, just before the last batch. Everything up to it is synced. */
   readonly previous: PreviousSegment;
-  /** The highest id of a `.seg` file or in the state file. New segments must get higher ids. */
+  /**
+   * The highest id of a segment, of a spare file, or in the state file. New segments must get higher ids. Otherwise, a
+   * segment that is recycled could replace the spare file with its id, and leave one file less for restarts.
+   */
   readonly idMax: number;
   /** The damaged files, and whether the end of the log is lost. */
   readonly sites: DamageSites;
@@ -146,7 +149,7 @@ export async function recover(options: RecoverOptions): Promise<RecoveredLog> {
   }
 
   const spares = [...unused, ...(await readSpares(disk, folder, files))];
-  const idMax = Math.max(activeId, ...candidates.map(({ id }) => id));
+  const idMax = Math.max(activeId, ...[...candidates, ...spares].map(({ id }) => id));
   return { image, segments: used, ends, spares, tail, previous: previousOf(tail, used), idMax, sites, isEndMarked };
 }
 
