@@ -83,7 +83,7 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
 /** One of the two ways to fork a group. */
 interface GroupFork {
   readonly group: string;
-  /** Throws if this copy cannot be forked. */
+  /** Throws if this copy cannot be forked. It may preserve content under `set-aside`, but does not fork the group. */
   check(folder: ServerFolder, identity: Identity, dataDir: DataDir): Promise<void>;
   /** Returns the names of the stored files that the new cluster is known to lack. */
   perform(folder: ServerFolder, identity: Identity, dataDir: DataDir): Promise<readonly string[]>;
