@@ -4,7 +4,7 @@ import { ManualClock } from '@grp/testkit/manual-clock';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { causeText } from '../src/errors.ts';
 import { Events } from '../src/events.ts';
-import { systemErrorCode } from '../src/values.ts';
+import { systemErrorCode } from '../src/system-errors.ts';
 import { checkOptions, checkValue, is, nearestName, notNull, required, secret } from '../src/edge/checks.ts';
 import { callNow, guarded, guardedLogger, reporterOf } from '../src/edge/guard.ts';
 import { Ending, opening, waitChecks, within } from '../src/edge/handle.ts';
@@ -122,7 +122,8 @@ describe('a check of options', () => {
   const check = (options: object) => checkOptions<object>('open', { name: 'a', ...options }, table);
 
   test.each([
-    ['timeout', 'Did you mean timeoutMs?'],
+    ['timeout', 'Did you mean timeoutMs? It takes milliseconds, so multiply seconds by 1,000.'],
+    ['timeoutms', 'Did you mean timeoutMs?'],
     ['key_file', 'Did you mean keyFile?'],
     ['ifAbsent', 'Its options are name, timeoutMs, keyFile, tls, tokenFile.'],
   ])('refuses the unknown option %s with any value, and helps to find the right one', (name, hint) => {

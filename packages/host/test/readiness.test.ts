@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import type { NodeEventBody } from '../src/http/events.ts';
 import type { RunningRole } from '../src/roles/running-role.ts';
-import { Readiness, type NodeState } from '../src/health/status.ts';
+import { Readiness } from '../src/health/readiness.ts';
+import type { NodeState } from '../src/health/status.ts';
 import { testCertificate, testKey } from '@grp/testkit/certificate';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
@@ -120,4 +121,27 @@ test('a start whose roles become ready one after the other logs no warning', asy
   expect(logger.lines.at(-2)).toMatchObject({ event: 'node.not-ready', reason: 'raft: no group' });
   expect(logger.lines.at(-1)).toEqual({ level: 'info', event: 'node.ready' });
   expect(logger.lines.filter(({ level }) => level !== 'info')).toEqual([]);
+});
+
+test('silent seeds and closed ports are added to a reason that does not end with a command', () => {
+  const command = 'grp node set-aside';
+  const conflict = {
+    ready: () => false,
+    notReady: () => ({ code: 'other-group', reason: `run: ${command}`, command }),
+  };
+  const leaderless = { ready: () => false, notReady: () => ({ code: 'no-leader', reason: 'no leader' }) };
+  const ready = new Readiness({
+    clock: new ManualClock(),
+    logger: recordingLogger(),
+    state: () => 'running',
+    roles: new Map(Object.entries({ kv: conflict, dfs: leaderless })),
+    disk: undefined,
+    silentSeeds: () => ['a:1'],
+    closedPorts: () => ['b:2'],
+    onChange() {},
+  });
+  expect(ready.missing().map(({ reason }) => reason)).toEqual([
+    `run: ${command}`,
+    'no leader; its seeds: a:1; it cannot reach b:2',
+  ]);
 });

@@ -284,3 +284,34 @@ test('a join that close interrupts fails, also if the response of the tracker is
   }
   expect([...outcomes]).toEqual(['TRACKER_CLIENT_STOPPED', 'joined before close']);
 });
+
+test('nicksMax limits the reserved nicks, however many others are in use', async () => {
+  const { add } = await trackerWorld({ config: { nicksMax: 2 } });
+  for (const guest of ['eve', 'joe', 'kim']) await add(guest);
+  const isReserved: boolean[] = [];
+  for (const nick of ['ann', 'bob', 'coco']) {
+    const { client } = await add(nick, { reserve: true });
+    expect(client.state).toBe('ready');
+    isReserved.push(client.session?.nickToken !== undefined);
+  }
+  expect(isReserved).toEqual([true, true, false]);
+});
+
+test.each([
+  ['reads', 'members'],
+  ['changes', 'topic'],
+  ['joins', 'join'],
+] as const)('the limit on %s has a burst of its own, which applies to %s', async (limit, limited) => {
+  const { add, settle, tracker } = await trackerWorld({ config: { [`${limit}Burst`]: 2, [`${limit}PerSecond`]: 1 } });
+  await settle(tracker().execute({ do: 'create', group: 'tea' }));
+  const { client } = await add('ann');
+  const refused: unknown[] = [];
+  for (const name of ['members', 'topic', 'join'] as const) {
+    for (let count = 0; count < 3; count++) {
+      await settle(client.request(name, { group: 'tea' })).catch((error: unknown) =>
+        refused.push([name, codeOf(error)]),
+      );
+    }
+  }
+  expect(refused).toEqual([[limited, 'TRACKER_RATE']]);
+});
