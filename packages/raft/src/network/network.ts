@@ -40,7 +40,7 @@ import {
 } from '@grp/core/internal';
 import { clockCheck } from '../checks.ts';
 import { decodeMessage, EntriesCodec, type Message, writeMessage } from '../protocol/messages.ts';
-import { PeerRequests } from './peer-requests.ts';
+import { PeerRequests, requestBytesMax } from './peer-requests.ts';
 import { allServers, allVoters, smallGroupMax } from '../protocol/configurations.ts';
 import type { RaftPeers } from '../protocol/effects.ts';
 import { serveStream, type ServeClient } from './client-stream.ts';
@@ -51,8 +51,11 @@ import * as frames from './frames.ts';
 import type { ClientHello, Hello } from './frames.ts';
 import type { PayloadCodec } from '../protocol/payload.ts';
 
-/** A stream is refused if it has sent more than this many bytes without completing its first frame. */
-const helloBytesMax = 16_384;
+/**
+ * A stream is refused if it has sent more than this many bytes without completing its first frame. That frame may be a
+ * request of the largest size, with its length, magic and version.
+ */
+const firstFrameBytesMax = requestBytesMax + 16;
 /** How often streams are checked. */
 const tickMs = 500;
 /** A new stream must send its first frame within this many ticks (3 s). */
@@ -254,7 +257,7 @@ export class RaftNetwork {
             this.#awaitingHello.delete(stream);
           } else if (!receiver.take(frame)) return refuse();
         }
-        if (receiver === undefined && totalBytes > helloBytesMax) return refuse();
+        if (receiver === undefined && totalBytes > firstFrameBytesMax) return refuse();
 
         // If a frame was completed, start measuring afresh for the next one.
         if (received.length > 0) {
