@@ -105,3 +105,12 @@ describe('a backup file', () => {
     expect(codeOf(() => encoder.facts({ text: 'x'.repeat(backupPartBytesMax) }))).toBe('STORAGE_TOO_LONG');
   });
 });
+
+test.each([1, 5, 1_000])('the error for a cut backup gives its length, in pieces of %i bytes', (pieceBytes) => {
+  const bytes = backup();
+  for (const Decoder of [BackupDecoder, BackupFactsDecoder]) {
+    for (const length of bytes.keys()) {
+      expect(() => read(bytes.subarray(0, length), pieceBytes, Decoder)).toThrow(`it ends after ${length} bytes.`);
+    }
+  }
+});
