@@ -17,3 +17,15 @@ test('the owner hears when nobody wants more chunks', () => {
   for (const _ of chunksOf([new Uint8Array(100_000)], () => (isDone = true))) break;
   expect(isDone).toBe(true);
 });
+
+test('the owner hears once when the iteration ends before its first chunk, and no piece is read', () => {
+  const events: string[] = [];
+  function* pieces(): Generator<Uint8Array> {
+    events.push('read');
+    yield new Uint8Array(1);
+  }
+  const chunks = chunksOf(pieces(), () => events.push('done'));
+  expect(events).toEqual([]);
+  chunks.return();
+  expect([[...chunks], events]).toEqual([[], ['done']]);
+});

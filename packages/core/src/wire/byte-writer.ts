@@ -215,10 +215,19 @@ export function frameOf(bytes: Uint8Array): Uint8Array {
 /**
  * Regroups `pieces` into chunks of up to 64 KiB, without preserving their boundaries. Small pieces are copied together,
  * and large pieces are yielded as views.
- * @param done called when the iteration finishes, fails or is ended early, but not if it was never started
+ * @param done called when the iteration finishes, fails or is ended early, even before its first chunk
  */
-export function* chunksOf(pieces: Iterable<Uint8Array>, done: () => void): Generator<Uint8Array, void, void> {
+export function chunksOf(pieces: Iterable<Uint8Array>, done: () => void): Generator<Uint8Array, void, void> {
+  const chunks = regroup(pieces, done);
+  // A generator that is ended before it has started skips its `finally`, so advance this one into its `try`.
+  chunks.next();
+  return chunks;
+}
+
+/** Yields an empty placeholder, which `chunksOf` discards, and then the chunks. */
+function* regroup(pieces: Iterable<Uint8Array>, done: () => void): Generator<Uint8Array, void, void> {
   try {
+    yield new Uint8Array(0);
     let chunk = new Uint8Array(chunkBytes);
     let size = 0;
     for (const piece of pieces) {
