@@ -441,8 +441,7 @@ function stateOf(world: Watched['run']['world'], node: string, startsAt: number)
     text: decodeValue(entry) ?? entry.payload.type,
   }));
   const timerAt = timerMs === undefined ? undefined : Math.round(world.now - startsAt + timerMs);
-  // A server that has lost an election still remembers the votes it received. Don't show them once it is a follower.
-  return { node, role, term, vote, votes: role === 'follower' ? [] : votes, log, durable, commit, timerAt };
+  return { node, role, term, vote, votes, log, durable, commit, timerAt };
 }
 
 /**
