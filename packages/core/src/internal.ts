@@ -21,7 +21,7 @@ export { diskFullText } from './system-errors.ts';
 export { isLoopback, parseAddress, tryParseAddress } from './address.ts';
 export { anySignal, groupBy, sharedAbortController, shareSignal, withResolvers, type Resolvers } from './compat.ts';
 export { sleep } from './deadlines.ts';
-export { includesRight, parseTokens, tokenRights } from './edge/access.ts';
+export { includesRight, parseTokens, tokenLines, tokenRights } from './edge/access.ts';
 export { namingCaller, RunningCalls, traced } from './edge/calls.ts';
 export { checkOptions, checkValue, is, nearestName, notNull, required, secret, tagOf } from './edge/checks.ts';
 export type { OptionChecks, OptionRules } from './edge/checks.ts';

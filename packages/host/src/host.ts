@@ -67,8 +67,8 @@ export interface Host extends Listenable<HostEvent>, Closable {
   joined(options?: WaitOptions): Promise<void>;
   /**
    * Reads the files named by `keyFile`, `tokenFile`, `tlsCert`, `tlsKey`, `tlsClientCa` and `tlsCa` again. If any of
-   * them is invalid, nothing changes. The cluster keys are replaced only if the key file has changed since it was last
-   * read.
+   * them is invalid, the keys and certificates stay as they are, but a valid token file still takes effect. The cluster
+   * keys are replaced only if the key file has changed since it was last read.
    * @throws GrpError the errors that `createHost` throws for these files
    */
   reload(): Promise<void>;

@@ -87,7 +87,7 @@ test('a new token and a new certificate reach the roles', async () => {
   expect(seen).toEqual([clients.tls()]);
 });
 
-test('if one file is wrong, nothing changes', async () => {
+test('if the token file is wrong, nothing changes', async () => {
   const folder = await temporaryFolder();
   const [keyFile, tokenFile] = [join(folder, 'key'), join(folder, 'token')];
   await secret(keyFile, first);
@@ -98,4 +98,49 @@ test('if one file is wrong, nothing changes', async () => {
   await expect(reload()).rejects.toMatchObject({ code: 'NODE_TOKEN_INVALID' });
   expect(options.keyring?.keys().map((key) => key[0])).toEqual([1]);
   expect(clients.tokens.own()).toBe('the-token-of-yesterday');
+});
+
+test.each([false, true])('a node with a key can lose its last token, and restart (insecure: %s)', async (insecure) => {
+  const tokenFile = join(await temporaryFolder(), 'token');
+  await secret(tokenFile, 'the-token-of-yesterday');
+  const given = { keys: [first], tokenFile, insecure };
+  const running = await reloading(given);
+  await secret(tokenFile, '# no tokens');
+  await running.reload();
+  const restarted = await reloading(given);
+  for (const { clients } of [running, restarted]) {
+    expect(clients.tokens.refusalOf('the-token-of-yesterday', 'metrics')).toBe('wrong-token');
+    expect(clients.tokens.refusalOf(undefined, 'metrics')).toBe('no-token');
+  }
+  await secret(tokenFile, 'the-token-of-today');
+  await restarted.reload();
+  expect(restarted.clients.tokens.refusalOf('the-token-of-today', 'all')).toBeUndefined();
+});
+
+test('a node without a key refuses a file without tokens, which would let everybody in', async () => {
+  const tokenFile = join(await temporaryFolder(), 'token');
+  await secret(tokenFile, 'the-token-of-yesterday');
+  const { clients, reload } = await reloading({ tokenFile });
+  await secret(tokenFile);
+  await expect(reload()).rejects.toMatchObject({ code: 'NODE_TOKEN_INVALID' });
+  expect(clients.tokens.refusalOf(undefined, 'metrics')).toBe('no-token');
+  await expect(reloading({ tokenFile })).rejects.toMatchObject({ code: 'NODE_TOKEN_INVALID' });
+});
+
+test.each(['keyFile', 'tlsCert'] as const)('a token is withdrawn although %s is invalid', async (broken) => {
+  const folder = await temporaryFolder();
+  const at = (name: string): string => join(folder, name);
+  const files = { keyFile: at('key'), tokenFile: at('token'), tlsCert: at('cert'), tlsKey: at('tls-key') };
+  await secret(files.keyFile, first);
+  await secret(files.tokenFile, 'the-token-of-yesterday', 'the-token-of-today');
+  await secret(files.tlsCert, testCertificate);
+  await secret(files.tlsKey, testKey);
+  const { options, seen, clients, reload } = await reloading(files);
+  await secret(files.tokenFile, 'the-token-of-today');
+  await secret(files.keyFile, second);
+  await secret(files[broken], 'damaged');
+  await expect(reload()).rejects.toThrow(files[broken]);
+  expect(clients.tokens.refusalOf('the-token-of-yesterday', 'metrics')).toBe('wrong-token');
+  expect(clients.tokens.refusalOf('the-token-of-today', 'all')).toBeUndefined();
+  expect([options.keyring?.keys().map((key) => key[0]), seen]).toEqual([[1], []]);
 });

@@ -36,7 +36,7 @@ export function openHttpRole(context: InternalRoleContext): RunningRole<HttpApi>
   const { options, clock, logger, clients, host, membership, report } = context;
   const { http: at, keyring, config, given, base } = options;
   const listener = clients.listener('http', { servesProbes: true });
-  const isOnlyForKeyHolders = listener.tokens.isNeeded && options.tokens.length === 0;
+  const isOnlyForKeyHolders = listener.tokens.isNeeded && options.given.tokenFile === undefined;
   const gate: Gate = { ...listener, hasKey: keyring !== undefined, isOnlyForKeyHolders };
   const guard = (app: FastifyInstance): void => guardApi(app, at.host, gate, logger);
   const server = createServer({ guard, config, clock, logger, report, allowance: requestAllowance });

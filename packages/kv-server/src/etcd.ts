@@ -42,7 +42,7 @@ const snapshotTimeoutMs = 600_000;
 export function etcdServer(context: InternalRoleContext, { group, service }: EtcdServerParts): EtcdServer {
   const { options, clock, logger } = context;
   const listener = context.clients.listener('kv');
-  const isOnlyForKeyHolders = listener.tokens.isNeeded && options.tokens.length === 0;
+  const isOnlyForKeyHolders = listener.tokens.isNeeded && options.given.tokenFile === undefined;
   return new EtcdServer({
     bind: formatAddress(options.http.host, options.portOf('kv')),
     service,

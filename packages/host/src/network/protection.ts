@@ -64,9 +64,9 @@ export async function requireProtectedPorts(options: ResolvedOptions): Promise<v
 
 /**
  * Whether the node has a cluster key, and serves its APIs only to holders of the key or a token. If it has a client CA
- * and no tokens, the handshake alone decides who gets in.
+ * and no token file, the handshake alone decides who gets in.
  */
-export function needsKeyOrToken({ keyring, tokens, tls, isInsecure, http }: ResolvedOptions): boolean {
+export function needsKeyOrToken({ keyring, given, tls, isInsecure, http }: ResolvedOptions): boolean {
   if (keyring === undefined) return false;
-  return tokens.length > 0 || (tls?.ca === undefined && !(isInsecure && isLoopback(http.host)));
+  return given.tokenFile !== undefined || (tls?.ca === undefined && !(isInsecure && isLoopback(http.host)));
 }

@@ -15,9 +15,9 @@ interface ReloadParts {
 }
 
 /**
- * Returns a function that reads the key file, the token file and the TLS files again, and applies them. If any file is
- * invalid, the function changes nothing, and throws the same errors as `createHost`. A reload cannot switch on tokens,
- * TLS or encryption for a node that started without them.
+ * Returns a function that reads the key file, the token file and the TLS files again, and applies them. If a file is
+ * invalid, the function throws the same errors as `createHost`, and leaves the keys and certificates unchanged. A reload
+ * cannot switch on tokens, TLS or encryption for a node that started without them.
  */
 export function secretsReload(options: ResolvedOptions, { clients, clock, roles }: ReloadParts): () => Promise<void> {
   const { given, keyring, logger } = options;
@@ -25,8 +25,10 @@ export function secretsReload(options: ResolvedOptions, { clients, clock, roles 
   /** The keys that the key file had when it was last read. */
   let known = comparableKeys(keyring?.keys());
   const reload = async (): Promise<void> => {
+    // The tokens come first, so that an error in another file cannot keep a withdrawn token valid.
+    const tokens = tokenFile === undefined ? [] : await readTokens(tokenFile, { hasKey: keyring !== undefined });
+    const withdrawn = clients.tokens.replace(tokens);
     const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
-    const tokens = tokenFile === undefined ? [] : await readTokens(tokenFile);
     const [old, tls] = [clients.tls(), await readTls(given)];
     if (old !== undefined && tls !== undefined) checkRenewal(old, tls, clock.wallMs());
     // Replace the keys only if the file has changed. They may have been rotated in the running cluster without touching
@@ -34,7 +36,6 @@ export function secretsReload(options: ResolvedOptions, { clients, clock, roles 
     const hasNewKeys = keys !== undefined && comparableKeys(keys) !== known;
     if (hasNewKeys && keyring !== undefined) replaceKeys(keyring, keys);
     known = comparableKeys(keys);
-    const withdrawn = clients.tokens.replace(tokens);
     if (tls !== undefined) {
       clients.setTls(tls);
       for (const role of roles()) role.reload?.(tls);

@@ -46,11 +46,12 @@ export async function resolveOptions(
   checkPorts('bind', base.port, Math.max(offsetMax, httpOffset));
   checkPorts('advertise', tryParseAddress(given.advertise ?? '')?.port ?? 0, offsetMax);
   checkExpect(given, roles, cluster);
-  if (given.oldHandshake !== undefined && (given.keys ?? given.keyFile ?? given.keyring) === undefined) {
+  const hasKey = (given.keys ?? given.keyFile ?? given.keyring) !== undefined;
+  if (given.oldHandshake !== undefined && !hasKey) {
     throw invalidOption('oldHandshake', 'this node has no cluster key, so it encrypts nothing: give it a key file');
   }
   allowList(given.allowClients); // throws for an invalid range
-  const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile);
+  const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile, { hasKey });
   const tls = await readTls(given);
   const { hostOf, portOf } = roleAddresses(given, base, cluster, ports);
   const options = {

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { parseKeys } from '@grp/certificates/internal';
 import type { Token } from '@grp/core';
-import { checkValue, is, parseTokens, secret } from '@grp/core/internal';
+import { checkValue, is, parseTokens, secret, tokenLines } from '@grp/core/internal';
 import { readSecret } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 
@@ -29,12 +29,19 @@ export function keyFingerprint(key: string): string {
  * @throws GrpError NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS, NODE_TOKEN_INVALID
  */
 export async function readTokenFile(file: string): Promise<string> {
-  return (await readTokens(file))[0].secret;
+  return tokensIn(file, await readSecret(file))[0].secret;
 }
 
-/** Reads all tokens in a token file. @throws GrpError the same errors as `readTokenFile` */
-export async function readTokens(file: string): Promise<readonly [Token, ...Token[]]> {
-  return parseTokens(await readSecret(file), (problem) =>
-    nodeError('NODE_TOKEN_INVALID', { context: { file, problem } }),
-  );
+/**
+ * Reads all tokens in a node's token file. Only a node with a cluster key may have none, and then serves only key
+ * holders. Any other node would serve everybody.
+ * @throws GrpError the same errors as `readTokenFile`
+ */
+export async function readTokens(file: string, { hasKey }: { readonly hasKey: boolean }): Promise<readonly Token[]> {
+  const text = await readSecret(file);
+  return hasKey && tokenLines(text).length === 0 ? [] : tokensIn(file, text);
+}
+
+function tokensIn(file: string, text: string): readonly [Token, ...Token[]] {
+  return parseTokens(text, (problem) => nodeError('NODE_TOKEN_INVALID', { context: { file, problem } }));
 }
