@@ -13,6 +13,7 @@ import { causeText, defined, callNow, settlesWithin } from '@grp/core/internal';
 import { serve, type Registry, type RoleStop, type RunningRole, type Unready } from '@grp/host';
 import { byLabel, nodeError, type Sample } from '@grp/host/api';
 import {
+  readKeyFile,
   advertisedPort,
   defaultPort,
   livingMembers,
@@ -22,7 +23,7 @@ import {
   type InternalRoleContext,
 } from '@grp/host/internal';
 import { createSwim, type Swim, type SwimEvent, Joiner } from '@grp/swim/internal';
-import { requireUnlisted } from './key-file.ts';
+import { requireUnlisted } from '@grp/transport-udp/internal';
 import type { SwimRoleOptions } from './options.ts';
 import { portsTag } from './ports-tag.ts';
 import { noteMemberEvent, tapDatagrams } from './record.ts';
@@ -136,7 +137,9 @@ function createMember(
         random: random.fork('swim'),
         logger,
         keyring,
-        ...(keyFile !== undefined && { beforeKeyRemoval: (key: Uint8Array) => requireUnlisted(keyFile, key) }),
+        ...(keyFile !== undefined && {
+          beforeKeyRemoval: (key: Uint8Array) => requireUnlisted(keyFile, key, readKeyFile),
+        }),
         resolve: (seeds) => parts.resolveSeeds(seeds, { defaultPort }),
       },
       { name, tags, label, preset, config, onError: given.onError },

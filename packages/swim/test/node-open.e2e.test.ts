@@ -1,8 +1,11 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { randomBytes } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { parseAddress } from '@grp/core/internal';
 import { freeAddress } from '@grp/testkit/free-ports';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
 import { openSwim } from '../src/nodejs/open.ts';
 
@@ -92,4 +95,18 @@ test('a member beyond loopback needs keys or insecure', async () => {
   ]) {
     await (await openSwim(options)).close();
   }
+});
+
+test('a key can be removed only when the key file no longer lists it', async () => {
+  const [old, next] = [randomBytes(32).toString('base64'), randomBytes(32).toString('base64')];
+  const keyFile = join(await temporaryFolder(), 'cluster.key');
+  await writeFile(keyFile, `${next}\n${old}\n`, { mode: 0o600 });
+  await using ann = await openSwim({ name: 'ann', bind: '127.0.0.1:0', preset: 'local', keyFile });
+  await expect(ann.keys.remove(old)).rejects.toMatchObject({ code: 'SWIM_KEY_CHANGE_FAILED' });
+  await expect(ann.keys.use(old)).resolves.toBeDefined();
+  await ann.keys.use(next);
+
+  await writeFile(keyFile, `${next}\n`);
+  await ann.keys.remove(old);
+  await expect(ann.keys.use(old)).rejects.toMatchObject({ code: 'SWIM_KEY_CHANGE_FAILED' });
 });

@@ -110,7 +110,7 @@ function newKeyring(keys: Keys): Keyring {
 }
 
 /** Reads the file synchronously, because clients are created synchronously. */
-function readKeys(file: string | URL): readonly Uint8Array[] {
+export function readKeys(file: string | URL): readonly Uint8Array[] {
   const unusable = (problem: string): Error =>
     keyFileError('KEY_FILE_UNUSABLE', { context: { file: String(file), problem } });
   const orUnreadable = <Value>(read: () => Value): Value => {

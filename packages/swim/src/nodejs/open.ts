@@ -7,6 +7,8 @@ import {
   keyringOf,
   keysOf,
   openChecked,
+  readKeys,
+  requireUnlisted,
 } from '@grp/transport-udp/internal';
 import type { OpenedSwim } from '../api.ts';
 import { memberChecks } from '../driver/checks.ts';
@@ -52,6 +54,7 @@ export async function openSwim(options: OpenSwimOptions): Promise<OpenedSwim> {
     const ports = {
       ...network,
       keyring,
+      ...(keyFile !== undefined && { beforeKeyRemoval: (key: Uint8Array) => requireUnlisted(keyFile, key, readKeys) }),
       ...(clock && { clock }),
       ...(given.logger && { logger: guardedLogger(given.logger) }),
     };
