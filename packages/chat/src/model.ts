@@ -100,10 +100,14 @@ export interface DeletedRoom {
  */
 export interface Endings {
   /**
-   * The names whose most recently deleted room was private. The server refuses messages to such a name while no room
-   * has it, because they would recreate the room as a public one.
+   * The names whose most recently deleted room was private. A client cannot resume watching such a room.
    */
   readonly privateRooms: Set<string>;
+  /**
+   * The names whose most recently deleted room was public. A message recreates only these rooms, because the new room
+   * is public, and a deleted room that is in neither set may have been private.
+   */
+  readonly publicRooms: Set<string>;
   /**
    * For each closed account, by index: the private rooms that it was in when it was closed, and the hashes of their
    * invitations at that time. server/closing.ts uses them to revoke the invitations and to delete abandoned rooms.

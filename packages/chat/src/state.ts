@@ -99,11 +99,11 @@ export class ChatState implements ChatView {
   /** A tombstone for each name under which a room was deleted. It stays even if a new room takes the name. */
   readonly #deletedRooms = new Map<string, DeletedRoom>();
   /**
-   * What this server has seen of deletions: the names whose last deleted room was private, and for each closed account,
+   * What this server has seen of deletions: whether a name's last deleted room was private, and for each closed account,
    * the private rooms that it was in and their invitations. Snapshots omit this, so servers can differ, and no outcome
    * may depend on it.
    */
-  readonly endings: Endings = { privateRooms: new Set(), accounts: new Map() };
+  readonly endings: Endings = { privateRooms: new Set(), publicRooms: new Set(), accounts: new Map() };
   readonly retention = new Retention();
   /**
    * The format version, which selects the rules by which entries are applied. It must start at 1, so that stored logs
@@ -300,10 +300,17 @@ export class ChatState implements ChatView {
 
   /**
    * Carries `endings` over from the state that this one replaces, because snapshots do not contain them. If a room was
-   * private in `earlier` and has a tombstone here, it is recorded as a deleted private room as well.
+   * private in `earlier` and has a tombstone here, it is recorded as a deleted private room as well. A name is
+   * recorded as public only if the tombstone's count shows that the last deleted room is one that `earlier` knew.
    */
   inherit(earlier: ChatState): void {
-    for (const name of this.#deletedRooms.keys()) {
+    for (const { name, count } of this.#deletedRooms.values()) {
+      const deletedSince = count - (earlier.deletedRoom(name)?.count ?? 0);
+      const wasPublic =
+        deletedSince === 0
+          ? earlier.endings.publicRooms.has(name)
+          : deletedSince === 1 && earlier.room(name)?.invitedOnly === false;
+      if (wasPublic) this.endings.publicRooms.add(name);
       if (earlier.room(name)?.invitedOnly ?? earlier.endings.privateRooms.has(name)) {
         this.endings.privateRooms.add(name);
       }
@@ -651,8 +658,9 @@ export class ChatState implements ChatView {
     this.#shrink(room, () => messages.forget(messages.length));
     this.#rooms.delete(name);
     this.roomIndex.delete(room);
-    if (room.invitedOnly) this.endings.privateRooms.add(name);
-    else this.endings.privateRooms.delete(name);
+    const { privateRooms, publicRooms } = this.endings;
+    (room.invitedOnly ? privateRooms : publicRooms).add(name);
+    (room.invitedOnly ? publicRooms : privateRooms).delete(name);
     this.sizeBytes -= overheadBytes + name.length;
     this.retention.set(name, /* ageMs */ 0); // 0 removes the setting
     for (const old of this.#invitations.values()) if (old.room === name) this.#dropInvitation(old);

@@ -6,6 +6,7 @@ import { deletedHash } from '../src/deleted-accounts.ts';
 import { Gate } from '../src/server/gate.ts';
 import { hashOf } from '../src/server/proposer.ts';
 import { unreadCounter, unreadLimits } from '../src/server/unread.ts';
+import { captureState } from '../src/snapshot.ts';
 import { ChatState } from '../src/state.ts';
 import { ByteRange, keyOf } from '../src/fields.ts';
 import type { Account, Room } from '../src/model.ts';
@@ -45,6 +46,32 @@ describe('a deleted room', () => {
     await bob.join('plans');
     await bob.deleteRoom('plans');
     expect(await bob.send('plans', 'for everybody')).toMatchObject({ sequence: 1 });
+  });
+
+  test('takes no message at a server that knows it only from a snapshot, until somebody joins it', async () => {
+    const { machine, ann, bob } = await open();
+    await ann.deleteRoom('plans');
+    const snapshot = [...machine.snapshot()];
+    install(machine, captureState(new ChatState())); // forgets everything, as a restart does
+    install(machine, snapshot);
+
+    await expect(bob.send('plans', 'secret')).rejects.toMatchObject(gone);
+    expect(await bob.send('news', 'a name that no room has had')).toMatchObject({ sequence: 1 });
+    await bob.join('plans');
+    expect(await bob.send('plans', 'for everybody')).toMatchObject({ sequence: 1 });
+  });
+
+  test.each([false, true])('is recreated after a snapshot only if the last one was public (%s)', async (isPublic) => {
+    const { machine, ann } = await open();
+    await ann.join('general');
+    const before = [...machine.snapshot()];
+    await ann.deleteRoom('general');
+    if (!isPublic) await ann.createRoom('general').then(() => ann.deleteRoom('general'));
+    const after = [...machine.snapshot()];
+    for (const snapshot of [before, after, after]) install(machine, snapshot);
+
+    const [sent] = await Promise.allSettled([ann.send('general', 'hello')]);
+    expect(sent).toMatchObject(isPublic ? { value: { sequence: 1 } } : { reason: gone });
   });
 
   test.each([1, 2, 3, 4, 5, 6])('gets no message that overlaps its deletion (seed %i)', async (seed) => {

@@ -73,6 +73,12 @@ export function isDeletedPrivate(view: ChatView, name: string): boolean {
   return view.room(name) === undefined && view.endings?.privateRooms.has(name) === true;
 }
 
+/** Whether the name's room was deleted, and this server does not know that it was public. */
+function mayHaveBeenPrivate(view: ChatView, name: string): boolean {
+  const isDeletedRoom = view.room(name) === undefined && view.deletedRoom(name) !== undefined;
+  return isDeletedRoom && view.endings?.publicRooms.has(name) === false;
+}
+
 /** Returns false if the invitation's author has been closed, which makes the invitation invalid. */
 export function isHonoured(view: ChatView, { from }: Invitation): boolean {
   const author = view.accountAt(from);
@@ -102,8 +108,8 @@ export function refusalOf(view: ChatView, intent: Intent): GrpError | undefined 
   }
 
   // If the room of a `send` or `invite` does not exist, the state creates a public room with that name. Prevent this if
-  // the client meant a particular incarnation, or if the deleted room was private.
-  const isGone = incarnation === undefined ? isDeletedPrivate(view, name) : incarnation !== incarnationOf(view, name);
+  // the client meant a particular incarnation, or if the deleted room may have been private.
+  const isGone = incarnation === undefined ? mayHaveBeenPrivate(view, name) : incarnation !== incarnationOf(view, name);
   if (!isGone) return undefined;
   return account === undefined ? chatError('CHAT_NOT_LOGGED_IN') : new GrpError(specialErrors.roomDeleted);
 }
