@@ -185,6 +185,7 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
   });
   servePerRequest(app, kvApi, (request) => {
     checkStore(group, request);
-    return { service, log, machine, group, etcdAddress, advances: advances(request) };
+    const contentTypes = ['application/json', binaryType];
+    return { service, log, machine, group, etcdAddress, contentTypes, advances: advances(request) };
   });
 }

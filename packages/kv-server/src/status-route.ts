@@ -1,7 +1,7 @@
 import { asDocument, get } from '@grp/host/api';
 import type { HostedGroup, ServerAddresses } from '@grp/host/internal/raft';
 import type { KvMember } from '@grp/kv';
-import { binaryType, type KvMachine, type KvService } from '@grp/kv/internal';
+import type { KvMachine, KvService } from '@grp/kv/internal';
 import type { KvLog } from './kv-log.ts';
 
 /** The parts of one server of the store. */
@@ -15,6 +15,8 @@ export interface KvParts {
 /** What the status route needs to answer one request. */
 interface StatusRequest extends KvParts {
   readonly etcdAddress: (server: ServerAddresses) => string | undefined;
+  /** The types of request bodies that the server takes. */
+  readonly contentTypes: readonly string[];
   /**
    * Whether the request with the same `grp-attempt` header as this one is making progress (see `watchAttempts` in
    * routes.ts). Undefined if this request has no such header.
@@ -30,7 +32,7 @@ export const kvApi = {
   status: get('/v1/kv/status', {
     summary: 'Show the revision, the size and the servers of the store',
     right: 'metrics',
-    answer({ service, log, machine, group, etcdAddress, advances }: StatusRequest) {
+    answer({ service, log, machine, group, etcdAddress, contentTypes, advances }: StatusRequest) {
       const { store, leases } = machine.state;
       const { revision, compactedRevision, keyCount: keys, bytes } = store;
       const members = log.members();
@@ -46,7 +48,7 @@ export const kvApi = {
         position: service.position,
         storeId: group.manager.storeName,
         servers,
-        contentTypes: ['application/json', binaryType],
+        contentTypes,
         ...(advances !== undefined && { advances }),
       });
     },
