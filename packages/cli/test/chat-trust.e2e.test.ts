@@ -108,3 +108,27 @@ test('a messenger needs its own key and a fingerprint, and never takes the key f
   expect(await say(...key)).toMatchObject(errorOf('SECRET_UNENCRYPTED'));
   expect(await say(...key, ...trusting)).toMatchObject({ code: 0 });
 }, 240_000);
+
+test('a messenger that ignores a key file goes without encryption only on loopback or with a typed --insecure', async () => {
+  const { local, tracker } = await places();
+  const { fingerprint } = (await runGrp('chat', 'create-account', 'emil', ...local)).documents[0] as {
+    fingerprint: string;
+  };
+  let runs = 0;
+  const say = (address: string, ...flags: string[]) => {
+    const who = ['--nick', `eve${++runs}`, '--group', `plain${runs}`, '--data-dir', file('nicks')];
+    const how = ['--tracker', address, '--fingerprint', fingerprint, '--bind', '127.0.0.1:0'];
+    return grpWith('hi\n', 'messenger', ...who, ...how, ...flags);
+  };
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv('GRP_INSECURE', '1');
+  expect(await say(tracker)).toMatchObject({ code: 0 });
+
+  writeFileSync(file('channel.json'), JSON.stringify({ 'key-file': file('channel.key') }));
+  expect(await say(tracker, '--config', file('channel.json'))).toMatchObject(errorOf('MESSENGER_KEY_NEEDED'));
+  vi.stubEnv('GRP_KEY_FILE', file('channel.key'));
+  expect(await say(tracker)).toMatchObject(errorOf('MESSENGER_KEY_NEEDED'));
+  expect(await say(tracker, '--key-file', file('channel.key'))).toMatchObject({ code: 0 });
+  expect(await say(tracker, '--insecure')).toMatchObject({ code: 0 });
+  expect(await say(tracker.replace('0.0.0.0', '127.0.0.1'))).toMatchObject({ code: 0 });
+}, 240_000);

@@ -138,7 +138,7 @@ If a line is too long, the messenger fails. It checks the input before it sends 
     ]);
     const { signal, cutShort } = this.armSignals();
     const tracker = await findTracker(this, flags);
-    const { settings, password } = await readSettings({ ...flags, tracker, 'key-file': channelKeyFile(this, flags) });
+    const { settings, password } = await readSettings({ ...flags, tracker, ...channelProtection(this, flags) });
 
     let connection: Connection | undefined;
     try {
@@ -171,16 +171,19 @@ If a line is too long, the messenger fails. It checks the input before it sends 
   },
 });
 
-/** Returns `--key-file` only if it is on the command line, because any other value may name the cluster key. */
-function channelKeyFile(grp: GrpCommand, flags: GlobalFlags): string | undefined {
-  if (grp.isTyped('key-file')) return flags['key-file'];
-  if (grp.untypedValue('key-file') !== undefined) {
-    // Print this even with `--json`, because the user may believe that the messages are encrypted.
-    process.stderr.write(
-      'grp: The key file from the environment or the config file does not encrypt your messages. The messenger takes only --key-file.\n',
-    );
-  }
-  return undefined;
+/**
+ * Returns the flags that decide whether messages are encrypted. `--key-file` applies only if it is on the command line,
+ * because any other value may name the cluster key. If such a value is ignored, `--insecure` must be on the command
+ * line too, so that a user who expects encryption gets MESSENGER_KEY_NEEDED unless the tracker is on loopback.
+ */
+function channelProtection(grp: GrpCommand, flags: GlobalFlags): Pick<GlobalFlags, 'key-file' | 'insecure'> {
+  if (grp.isTyped('key-file')) return { 'key-file': flags['key-file'], insecure: flags.insecure };
+  if (grp.untypedValue('key-file') === undefined) return { 'key-file': undefined, insecure: flags.insecure };
+  // Print this even with `--json`, because the user may believe that the messages are encrypted.
+  process.stderr.write(
+    'grp: The key file from the environment or the config file does not encrypt your messages. The messenger takes only --key-file.\n',
+  );
+  return { 'key-file': undefined, insecure: grp.isTyped('insecure') && flags.insecure };
 }
 
 const trackerDefault = '127.0.0.1:7949';
