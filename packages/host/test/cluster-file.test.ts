@@ -25,6 +25,11 @@ test.each(['\t', '  '])('a file that is indented with %j is read, also with the 
   expect(parseClusterFile(text.replaceAll('\n', '\r\n'))).toHaveLength(2);
 });
 
+test('an entry that has both addresses may have other keys, since none of them can be meant as peer', () => {
+  const text = '{"servers":{"a":{"client":"h:1","peer":"h:2","comment":"rack 4"}}}';
+  expect(parseClusterFile(text)).toEqual([{ id: 'a', client: 'h:1', peer: 'h:2' }]);
+});
+
 test('spaces around addresses change nothing', () => {
   expect(parseClusterFile('{"servers":{"a":" h:1\u00A0"}}')[0]?.client).toBe('h:1');
 });
@@ -37,7 +42,6 @@ test.each([
   ['{', 'at line 1'],
   ['{"servers": {\n"a": "h:1",\n"a": "h:2"}}', 'must be unique at line 3'],
   ['{"servers":{"a":{"client":"h:1","peers":"h:2"}}}', 'a has "peers"'],
-  ['{"servers":{"a":{"client":"h:1","peer":"h:2","port":3}}}', 'a has "port"'],
   ['[]', 'no object "servers"'],
   ['{"servers":{}}', 'names no servers'],
   [

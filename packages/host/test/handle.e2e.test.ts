@@ -41,10 +41,22 @@ test('a wait ends with its time or its signal, and the node continues', async ()
   await host.start({ timeoutMs: 60_000 });
   await expect(host.ready({ timeoutMs: 1 })).rejects.toThrow('oven: it is cold');
   await expect(host.ready({ signal: AbortSignal.abort('enough') })).rejects.toBe('enough');
-  expect(host.status().state).toBe('running');
-  await expect(host.stop({ timeoutMs: 'soon' as never })).rejects.toMatchObject({ code: 'ARGUMENT_INVALID' });
-  await expect(host.stop({ leaf: false } as never)).rejects.toMatchObject({ code: 'OPTION_UNKNOWN' });
   expect([host.status().state, errors]).toEqual(['running', []]);
+  await host.close();
+});
+
+test.for([
+  [{ timeoutMs: 'soon' }, 'ARGUMENT_INVALID', true],
+  [{ timeout: 5_000 }, 'OPTION_UNKNOWN', true],
+  [{ timeout: 5_000, leave: false }, 'OPTION_UNKNOWN', false],
+  [{ timeoutMs: 5_000 }, undefined, true],
+] as const)('stop(%j) stops the node, and then rejects only if an option is invalid', async ([given, code, leave]) => {
+  const stop = vi.fn<NonNullable<RunningRole['stop']>>();
+  const { host, errors } = await open({ stop });
+  await host.start();
+  const outcome = await host.stop(given as never).catch((error: GrpError) => error.code);
+  expect([outcome, host.status().state, errors]).toEqual([code, 'stopped', []]);
+  expect(stop).toHaveBeenCalledExactlyOnceWith(expect.objectContaining({ leave }));
 });
 
 test('a signal cancels the opening, also of a role that never opens, and frees the directory', async () => {

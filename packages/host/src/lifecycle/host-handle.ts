@@ -12,7 +12,7 @@ import {
   within,
 } from '@grp/core/internal';
 import { nodeError } from '../errors.ts';
-import type { Host, HostEvent } from '../host.ts';
+import type { Host, HostEvent, StopOptions } from '../host.ts';
 import type { Lifecycle } from './lifecycle.ts';
 
 const eventNames: readonly HostEvent['type'][] = ['ready', 'not-ready', 'stopping', 'published'];
@@ -62,7 +62,15 @@ export function hostHandle({ lifecycle, events, clock, reword, service, ...rest 
     events: (options) => events.iterate(options),
     close: () => lifecycle.stop(),
     closed: lifecycle.closed,
-    stop: async (how) => lifecycle.stop(checkOptions('host.stop', how, stopChecks)),
+    async stop(given) {
+      // A node that is told to stop must stop, so invalid options reject the call only after it has stopped.
+      let options: StopOptions = { leave: given?.leave !== false };
+      try {
+        options = checkOptions('host.stop', given, stopChecks);
+      } finally {
+        await lifecycle.stop(options);
+      }
+    },
     [Symbol.asyncDispose]: () => lifecycle.stop(),
   };
 }

@@ -77,7 +77,10 @@ function parseServer(id: string, value: unknown): ClusterServer | string {
     ...others
   } = isRecord(value) ? value : { client: value, peer: undefined };
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined) return `${id} has ${JSON.stringify(unknown)}, but only "client" and "peer" are allowed`;
+  // Without `peer`, another key may be a misspelling of it, and the server would silently get a different peer address.
+  if (unknown !== undefined && peerText === undefined) {
+    return `${id} has ${JSON.stringify(unknown)}, but only "client" and "peer" are allowed`;
+  }
   const client = parseHostPort(clientText, defaultPorts.client);
   if (client === undefined) return `${id} has no address host:port`;
   const peer = peerText === undefined ? peerOf(client, clientText) : parseHostPort(peerText, defaultPorts.peer);
