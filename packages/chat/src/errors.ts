@@ -97,7 +97,7 @@ const texts = {
   CHAT_INVITATION_NEEDED: {
     kind: 'denied',
     message: 'This chat creates accounts only by invitation.',
-    hint: 'Ask a member for a link. Open it, or run: grp chat register NAME --invitation LINK. The operator can run: grp chat create-account NAME',
+    hint: 'Ask a member for a link. Open it, or run: grp chat register NAME --invitation LINK. The operator can run "grp chat create-account NAME", or make the chat public by starting its servers with --chat-open-registration.',
   },
   CHAT_INVITATION_ENDED: {
     kind: 'not-found',

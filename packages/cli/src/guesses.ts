@@ -125,6 +125,8 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
     return lines.length === 0 ? undefined : `Did you mean: ${lines.join(', or ')}?`;
   };
 
+  if (noun === 'bench') return error('To run the benchmarks, use "npm run bench" in a clone of the repository.');
+
   // The user may have left out the topic, as in "grp lock report" for "grp kv lock report".
   const owners = topics.includes(noun) ? [] : known.filter((one) => one.endsWith(`:${noun}`));
   const short = shortForms.get(`${noun} ${verb}`) ?? shortForms.get(noun);

@@ -199,6 +199,10 @@ test('a guess for one node gets no command for the whole cluster', () => {
   expect(unknownCommand('cluster:start:n2', ids).hint).toContain('grp cluster restart?');
 });
 
+test('a guess to run the benchmarks names their script', () => {
+  expect(hintFor('bench raft')).toContain('npm run bench');
+});
+
 test('a guess to start Raft names a role that the help lists', () => {
   expect(unknownCommand('raft:start', ['raft:status']).hint).toContain('--role raft');
 });

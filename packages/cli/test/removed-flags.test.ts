@@ -84,7 +84,7 @@ test('--old-handshake refuse stops a node that has no key', async () => {
 
 test('--old-handshake accepts only refuse', async () => {
   expect(await start('--old-handshake', 'refuse')).toMatchObject(accepted);
-  const refused = { code: 2, text: expect.stringMatching(/--old-handshake=accept.*refuse/) };
+  const refused = { code: 2, text: expect.stringMatching(/"refuse".*Remove this setting/s) };
   expect(await start('--old-handshake', 'accept')).toMatchObject(refused);
   expect(await start('--config', await configWith('old-handshake: accept\n'))).toMatchObject(refused);
   vi.stubEnv('GRP_OLD_HANDSHAKE', 'accept');

@@ -65,7 +65,7 @@ export const gmsError = defineErrors({
   GMS_STATE_NEEDS_CODEC: {
     kind: 'usage',
     message: 'No new member can get the state of this member, because it would not arrive unchanged. $reason',
-    hint: 'Capture plain data with each object in one place, or give valueState a codec on all members. With the functions of node:v8, codec: { encode: serialize, decode: deserialize } keeps dates and shared objects, but not classes.',
+    hint: 'Capture plain data with each object in one place, or give valueState a codec on all members. With the functions of node:v8, codec: { encode: serialize, decode: deserialize } keeps dates and shared objects, but not classes. A restart loses the state of this member, so save it first.',
   },
   GMS_TRANSFER_UNFINISHED: {
     kind: 'failure',

@@ -43,6 +43,8 @@ describe('the function of a role', () => {
     expect(() => role({ capacity: 101 })).toThrow('from 1 to 100');
     expect(() => role({ capacty: 5 })).toThrow(expect.objectContaining({ hint: 'Did you mean capacity?' }));
     expect(() => role({ colour: 'red' })).toThrow('has no option colour');
+    const declare = expect.objectContaining({ hint: expect.stringContaining('declare it in the field options') });
+    expect(() => role({ colour: 'red' })).toThrow(declare);
   });
 
   test('has the same settings as its section of a config file', async () => {

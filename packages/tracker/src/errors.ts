@@ -77,7 +77,11 @@ const table = {
     message: 'The connection sent no hello in time.',
     hint: 'Send `hello` or `resume` right after the greeting.',
   },
-  TRACKER_INVITE_ONLY: { kind: 'denied', message: '$group is invite-only.', hint: 'Ask to be invited.' },
+  TRACKER_INVITE_ONLY: {
+    kind: 'denied',
+    message: '$group is invite-only.',
+    hint: 'Ask to be invited. An invitation that was used belongs to one identity key, so with a new key, ask for uninvite and then invite. A program keeps its key with dataDir.',
+  },
   TRACKER_JOURNAL_CORRUPT: {
     kind: 'failure',
     message:

@@ -392,7 +392,7 @@ export const cliError = defineErrors({
   LAB_NO_OPERATIONS: {
     kind: 'not-found',
     message: '"$title" has no requests of clients, so there is nothing to write for Porcupine.',
-    hint: 'Use a simulated run of raft, or the recording of a node with the role raft that received HTTP requests.',
+    hint: 'Use a simulated run of raft or dfs, or the recording of a node with the role raft that received HTTP requests.',
   },
   LAB_EXPORT_UNWRITABLE: { kind: 'failure', message: 'Cannot write $file: $reason.' },
   LAB_RECORDING_INVALID: {

@@ -74,7 +74,16 @@ export function checksOf({ flags = {}, settings = {}, options, aliases = {} }: D
  */
 export function checkRoleOptions(definition: DeclaredOptions, given: Given | undefined): Given {
   const options = isRecord(given) ? withMainNames(definition, given) : given;
-  return mapValues(checkOptions(`The role ${definition.name}`, options, checksOf(definition)), copied);
+  try {
+    return mapValues(checkOptions(`The role ${definition.name}`, options, checksOf(definition)), copied);
+  } catch (error) {
+    if (!(error instanceof GrpError) || error.code !== 'OPTION_UNKNOWN') throw error;
+    if (definition.options !== undefined || 'suggestion' in error.context) throw error;
+    // The role's author may have forgotten the declaration. Leaving the option out would then lose a setting.
+    const { code, kind, message, context } = error;
+    const hint = `${error.hint} If the role is your own and needs it, declare it in the field options of its definition.`;
+    throw new GrpError({ code, kind, message, context, hint });
+  }
 }
 
 /** Replaces aliases with main names. Throws if an option is given under both names with different values. */
