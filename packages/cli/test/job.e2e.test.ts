@@ -1,9 +1,8 @@
-import { execFile, spawn } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { shellWord } from '@grp/core/internal';
 import { isLong } from '@grp/testkit/long';
@@ -139,31 +138,6 @@ test('an input that cannot be saved serves the first attempt, but no retry runs 
   const failsOnce = `sh -c '[ $GRP_JOB_ATTEMPT = 2 ] && exec wc -c; head -c 10 > /dev/null; exit 1'`;
   await expect(crontab(line('unsaved', failsOnce))).rejects.toMatchObject({ stdout: '' });
   expect(await lastRun('unsaved')).toMatchObject({ result: 'failed', attempt: 2 });
-});
-
-test.each([
-  { name: 'partial', input: 'one\ntwo\n', flags: [], output: '', result: 'failed' },
-  { name: 'copied', input: 'one\ntwo\n', flags: ['--retries', '1'], output: 'one\ntwo\nend\n', result: 'ok' },
-  { name: 'empty', input: '', flags: [], output: 'end\n', result: 'ok' },
-])('a lost run is repeated only with its whole input ($name)', async ({ name, input, flags, output, result }) => {
-  const script = `if [ $GRP_JOB_ATTEMPT = 1 ]; then read line; touch ${name}.began; exec sleep 60; fi; cat; echo end`;
-  const [program, ...words] = [...grpCommand, ...once(name, 'sh', '-c', script)] as [string, ...string[]];
-  words.splice(words.indexOf('--cron'), 0, '--ttl', '3s', ...flags);
-  const job = spawn(program, words, { cwd: dir });
-  try {
-    const printed = Promise.all([text(job.stdout), text(job.stderr)]);
-    job.stdin.end(input);
-    await expect.poll(() => existsSync(join(dir, `${name}.began`))).toBe(true);
-    // While the process is stopped, its lease ends.
-    job.kill('SIGSTOP');
-    await new Promise((resolve) => setTimeout(resolve, 4_000));
-    job.kill('SIGCONT');
-    const [stdout, stderr] = await printed;
-    expect([stdout, stderr.includes('has already been read')]).toEqual([output, result === 'failed']);
-    expect(await lastRun(name)).toMatchObject({ result, attempt: 2 });
-  } finally {
-    job.kill('SIGKILL');
-  }
 });
 
 test('a command waits for its reader, and fails if the reader goes away', async () => {

@@ -7,8 +7,8 @@
 // `OwnStreams` is for `grp job once`, whose command must read and write the same bytes as it would without grp:
 // - If our output is a regular file, the command writes to it directly, and we read the tail back afterwards.
 // - Otherwise, the command writes to a pipe. We keep the tail of what passes through, and relay it to our own output.
-// - The command inherits our stdin. If that is a pipe and there can be another attempt, saved-input.ts relays it
-//   instead, so that no attempt gets only a part of it.
+// - The command inherits our stdin. If that is a pipe and the job has retries, saved-input.ts relays it instead, and
+//   keeps a copy, so that each attempt can read it from the start.
 //
 // `loggedStreams` is for jobs that a node runs. Their commands get no input, and their output goes to the node's log.
 //
@@ -65,21 +65,18 @@ const lineMax = 1_000;
 /** Connects a command to the streams of this process. One instance serves all attempts of a run on this host. */
 export class OwnStreams {
   readonly #hasRetries: boolean;
-  /** Whether this host may start the command again after it has lost the run, which needs no retries. */
-  readonly #repeatsLostRun: boolean;
   /** The descriptor that was opened for the latest attempt's input. The next attempt closes it. */
   #reopened: number | undefined;
   #saved: SavedInput | undefined;
   #isFirst = true;
 
-  constructor({ hasRetries, repeatsLostRun }: { readonly hasRetries: boolean; readonly repeatsLostRun: boolean }) {
+  constructor({ hasRetries }: { readonly hasRetries: boolean }) {
     this.#hasRetries = hasRetries;
-    this.#repeatsLostRun = repeatsLostRun;
   }
 
   /**
    * Returns the streams for the next attempt.
-   * @throws if an earlier attempt's input was not saved
+   * @throws a system error if an earlier attempt's input could not be saved
    */
   async open(signal: AbortSignal): Promise<CommandStreams> {
     const stdin = await this.#openInput(signal);
@@ -91,12 +88,12 @@ export class OwnStreams {
 
   /**
    * Returns the command's stdin. The first attempt inherits ours, and a file is reopened for each retry, so that it is
-   * read from the start. A pipe can be read only once, so it is relayed if there can be another attempt.
+   * read from the start. A pipe can be read only once, so if there are retries, all attempts read it through a copy.
    */
   async #openInput(signal: AbortSignal): Promise<CommandInput> {
     const stats = fs.fstatSync(0);
-    if ((this.#hasRetries || this.#repeatsLostRun) && isPosix && (stats.isFIFO() || stats.isSocket())) {
-      this.#saved ??= new SavedInput({ keepsCopy: this.#hasRetries });
+    if (this.#hasRetries && isPosix && (stats.isFIFO() || stats.isSocket())) {
+      this.#saved ??= new SavedInput();
       return this.#saved.open(signal);
     }
 

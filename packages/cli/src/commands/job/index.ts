@@ -153,10 +153,7 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       const warn = (text: string): void => void process.stderr.write(`grp: ${text}\n`);
       const hook =
         flags.hook === undefined ? undefined : new Hook(flags.hook, { pausesMs: hookPausesMs, onFailure: warn });
-      const streams = new OwnStreams({
-        hasRetries: (flags.retries ?? 0) > 0,
-        repeatsLostRun: options.afterCrash !== 'report',
-      });
+      const streams = new OwnStreams({ hasRetries: (flags.retries ?? 0) > 0 });
       /** The outcome of the last attempt on this host, if there was one. It decides the exit code. */
       let attempt: { readonly failure?: unknown } | undefined;
       const work = async (context: JobContext): Promise<string> => {

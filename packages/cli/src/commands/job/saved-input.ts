@@ -3,16 +3,11 @@
 // The command reads from a pipe that we feed, first with what earlier attempts have got, and then with the rest of our
 // stdin. Whatever we read from stdin is also appended to a temporary file, whose size only the free space limits. We
 // read no faster than the command does, and never wait for the end of stdin, because some callers never close it.
-//
-// Without `--retries`, there is a second attempt only if this host loses the run and then repeats it. That is too rare
-// to justify a copy of every input, which may be a large dump. So we keep none, and the second attempt fails if any
-// input has been read. An empty pipe, as cron provides, does not prevent it.
 import * as fs from 'node:fs';
 import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
-import { usageError } from '../../frame/errors.ts';
 import { pendingSignals } from '../../frame/exit.ts';
 import { makePipe, type Pipe } from './pipe.ts';
 
@@ -41,17 +36,14 @@ export class SavedInput {
   /** Why the file is incomplete. The attempt that is running can go on, but no later attempt can. */
   #failure: { readonly cause: unknown } | undefined;
 
-  readonly #keepsCopy: boolean;
-
-  constructor({ keepsCopy }: { readonly keepsCopy: boolean }) {
-    this.#keepsCopy = keepsCopy;
+  constructor() {
     // A stdin that never closes must not keep this process from exiting.
     (process.stdin as Partial<Socket>).unref?.();
   }
 
   /**
    * Returns the input for the next attempt, whose abort signal is `signal`.
-   * @throws the reason why an earlier attempt's input was not saved
+   * @throws the system error that kept an earlier attempt's input from being saved
    */
   async open(signal: AbortSignal): Promise<CommandInput> {
     if (this.#failure !== undefined) throw this.#failure.cause;
@@ -113,7 +105,6 @@ export class SavedInput {
     if (chunk === undefined) return undefined;
     this.#reading = undefined;
     this.#readBytes += chunk.length;
-    if (!this.#keepsCopy) this.#failure ??= { cause: inputGone() };
     try {
       if (this.#failure === undefined) {
         this.#file ??= openNameless();
@@ -124,13 +115,6 @@ export class SavedInput {
     }
     return chunk;
   }
-}
-
-function inputGone(): Error {
-  return usageError(
-    'This host lost the run, and cannot repeat it, because the input from the pipe has already been read.',
-    'With --retries, grp keeps a copy of the input. You can also redirect a file with <.',
-  );
 }
 
 /**
