@@ -285,15 +285,18 @@ export async function changeJob(
     const { value: old, revision } = record;
     const steps: JobStoreOperation[] =
       action === 'remove'
-        ? [
-            { delete: recordKey(name) },
-            ...Array.from({ length: runsMax }, (_, index) => ({ delete: runKey(name, index) })),
-          ]
+        ? removeOperations(name)
         : [{ put: recordKey(name), value: JSON.stringify(applyAction(old, action, now)) }];
     if ((await store.txn({ if: [{ key: recordKey(name), revision }], do: steps }, options)).succeeded) return;
   }
   throw jobError('JOB_BUSY', { context: { name } });
 }
+
+/** Deletes a job's record and its history. */
+const removeOperations = (name: string): JobStoreOperation[] => [
+  { delete: recordKey(name) },
+  ...Array.from({ length: runsMax }, (_, index) => ({ delete: runKey(name, index) })),
+];
 
 /** Returns the record after an action of `changeJob`. `asked` is the time of a pending request for an extra run. */
 function applyAction(old: JobRecord, action: 'run' | 'pause' | 'resume', now: Millis): JobRecord {
@@ -315,13 +318,23 @@ const forgottenMs = 30 * 864e5;
  * missed at least two runs. Paused jobs and jobs with an unfinished run are kept.
  * @throws the errors of the store
  */
-export async function removeForgotten(store: JobStore, now: Millis, options?: JobStoreOptions): Promise<void> {
-  for (const job of await listJobs(store, options)) {
-    const { name, next, run, isRunning } = job;
-    if (isRunning || isOpen(run) || next === undefined || next >= now - forgottenMs) continue;
-    // One missed run is not enough, because a job that is rarely due, such as a yearly one, may still be in use.
-    if ((nextOf({ ...job, through: next }) ?? Infinity) < now) {
-      await changeJob(store, name, 'remove', { ...options, now });
-    }
+export async function removeForgotten(store: JobStore, now: Millis, options: JobStoreOptions = {}): Promise<void> {
+  for (const { key, value, revision } of await readEntries(store, { prefix: recordKey('') }, options)) {
+    const record = parseJobRecord(value);
+    if (record === undefined || !isForgotten(record, now)) continue;
+    // A host may have started the job again since the record was read, so remove it only if it is unchanged.
+    const name = key.slice(recordKey('').length);
+    const conditions = [
+      { key, revision },
+      { key: heldKey(name), exists: false },
+    ];
+    await store.txn({ if: conditions, do: removeOperations(name) }, options);
   }
+}
+
+function isForgotten(record: JobRecord, now: Millis): boolean {
+  const next = nextOf(record);
+  if (isOpen(record.run) || next === undefined || next >= now - forgottenMs) return false;
+  // One missed run is not enough, because a job that is rarely due, such as a yearly one, may still be in use.
+  return (storedSchedule(record).next(next) ?? Infinity) < now;
 }
