@@ -53,6 +53,27 @@ test('servers that have all moved find each other by what was learned, also befo
   expect(links).toContain('b');
 });
 
+test.each([true, false])(
+  'a server that is removed and added again is dialled at its learned address, unless that was withdrawn (%s)',
+  async (isWithdrawn) => {
+    const world = hosts('a', 'b');
+    const a = server(world.host('a'));
+    const b = silentPeer(world.host('b'));
+    const configure = async (...learners: string[]): Promise<void> => {
+      a.peers.configure({ voters: ['a'], outgoing: [], learners, addresses: {} });
+      await world.run(3_000);
+    };
+    a.network.learn(group, 'b', [world.address('b', port)]);
+    await configure('b');
+    await configure();
+    expect(b.streams.length).toBe(1);
+
+    if (isWithdrawn) a.network.learn(group, 'b', []);
+    await configure('b');
+    expect(b.streams.length).toBe(isWithdrawn ? 1 : 2);
+  },
+);
+
 test('a name is looked up again at each dial', async () => {
   const world = hosts('a', 'b', 'c');
   const names: Record<string, Address> = { 'b.example:1': '10.0.0.99:1' as Address };

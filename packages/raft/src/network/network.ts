@@ -146,7 +146,8 @@ export class RaftNetwork {
   join(options: GroupOptions): RaftPeers & { close(): void } {
     const { clock, logger, streams } = this.#ports;
     const drop = (): void => void this.#droppedCount++;
-    const group = new Group({ self: streams.self, dial: this.#dial, clock, logger, drop }, options);
+    const learned = (id: ServerId): readonly string[] => this.#learned.get(options.group)?.get(id) ?? [];
+    const group = new Group({ self: streams.self, dial: this.#dial, clock, logger, drop, learned }, options);
     this.#groups.set(options.group, group);
     for (const [id, addresses] of this.#learned.get(options.group) ?? []) group.learn(id, addresses);
     this.#scheduleTick();
@@ -395,6 +396,8 @@ interface GroupPorts {
   readonly logger: Logger;
   /** Counts a dropped message. */
   readonly drop: () => void;
+  /** Returns a server's addresses from `RaftNetwork.learn`. */
+  readonly learned: (id: ServerId) => readonly string[];
 }
 
 /** An accepted stream from another server. */
@@ -603,7 +606,11 @@ class Group {
   }
 
   #addressBook(id: ServerId): PeerAddresses {
-    const book = this.#addresses.get(id) ?? new PeerAddresses();
+    const known = this.#addresses.get(id);
+    if (known !== undefined) return known;
+    // `tick` discards the book of a server outside the configuration, but what was learned about it still applies.
+    const book = new PeerAddresses();
+    book.learn(this.#ports.learned(id));
     this.#addresses.set(id, book);
     return book;
   }
