@@ -14,12 +14,14 @@ export const startSource = 'index.md';
 
 /** The groups in the sidebar, each with glob patterns for its pages. A page belongs to the first group that matches. */
 const sidebar: Readonly<Record<string, readonly string[]>> = {
-  Start: ['README.md', 'docs/tutorials/{operator,developer}.md', 'docs/{comparison,GLOSSARY}.md'],
+  Start: ['README.md', 'docs/tutorials/{operator,developer}.md', 'docs/{packages,comparison,GLOSSARY}.md'],
   Build: [
     'docs/systems/{groups,messenger,chat,membership,files}.md',
     'docs/{kv,service,frameworks,jobs,s3,raft,roles,simulator,parts}.md',
   ],
-  Operate: ['docs/{operations,configuration,cluster,backup,monitoring,security,upgrading,troubleshooting}.md'],
+  Operate: [
+    'docs/{operations,kubernetes,configuration,cluster,backup,monitoring,security,upgrading,troubleshooting}.md',
+  ],
   Reference: [
     'docs/{limitations,guarantees,limits,conventions,speed,compatibility}.md',
     'docs/reference/{commands,settings,routes,metrics,errors,log-events}.md',

@@ -72,7 +72,7 @@ ${cardsOf(waysIn)}
 
 </div>
 
-[Manual](docs/README.md) · [Packages](README.md#the-five-systems) · [Comparison and FAQ](docs/comparison.md)
+[Manual](docs/README.md) · [Packages](docs/packages.md) · [Comparison and FAQ](docs/comparison.md)
 `;
   return { source: startSource, title: 'grp: group communication for Node.js', markdown };
 }

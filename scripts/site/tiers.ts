@@ -25,7 +25,7 @@ const parts: Tier = {
   ],
 };
 
-/** The order in which the README, the site, the API reference and the pages on npm show the packages. */
+/** The order in which docs/packages.md, the site, the API reference and the pages on npm show the packages. */
 export const tiers: readonly Tier[] = [seven, builtOnThem, parts];
 
 /**

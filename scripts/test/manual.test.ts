@@ -66,11 +66,9 @@ test('each published package is one of the seven, built on them, or a part', () 
   expect(tiers.flatMap(({ folders }) => folders).toSorted()).toEqual(published.toSorted());
 });
 
-test('the README shows the packages in the order of the site', () => {
-  const section = /^## The five systems\n.*?^## /ms.exec(read('README.md'))?.[0] ?? '';
-  const shown = Array.from(section.matchAll(/\(packages\/([\w-]+)\/README/g), ([, folder]) => folder);
-  expect(shown.length).toBeGreaterThan(20);
-  expect(shown).toEqual(tiers.flatMap(({ folders }) => folders).slice(0, shown.length));
+test('the page of packages shows all of them, in the order of the site', () => {
+  const links = read('docs/packages.md').matchAll(/\(\.\.\/packages\/([\w-]+)\/README/g);
+  expect(Array.from(links, ([, folder]) => folder)).toEqual(tiers.flatMap(({ folders }) => folders));
 });
 
 test('on npm, a part says below its title that it is one, and every package names the seven', () => {

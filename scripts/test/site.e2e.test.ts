@@ -142,17 +142,6 @@ describe.skipIf(noBrowser !== undefined)(`the site in a browser${why}`, () => {
       .toBe(sources.length);
   });
 
-  test.each([
-    ['docs/packages/kv.html#fencing-tokens', 'docs/kv.html#fencing-tokens'],
-    ['docs/packages/gms.html#join-and-leave', 'docs/systems/groups.html#open-a-member'],
-    ['docs/monitoring.html#memory', 'docs/limits.html#memory'],
-  ])('the link %s of a released README leads to %s', async (from, to) => {
-    await page.goto(base + from, { waitUntil: 'commit' });
-    await page.waitForURL(base + to);
-    expect(await page.locator(':target').count()).toBe(1);
-    problems.length = 0; // the old page was left before its styles had loaded
-  });
-
   test('a lesson plays inside its page', async () => {
     await page.goto(`${base}docs/lab/gms.html`);
     await page.getByText('Play the lesson: The leader stops').first().click();

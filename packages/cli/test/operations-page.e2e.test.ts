@@ -1,5 +1,5 @@
-// The commands of docs/operations.md and docs/security.md, on hosts of their own. `npm run soak -- hosts` does the same with everything that may happen
-// to hosts.
+// The commands of docs/operations.md, docs/kubernetes.md and docs/security.md, on hosts of their own.
+// `npm run soak -- hosts` does the same with everything that may happen to hosts.
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -14,7 +14,7 @@ export const searchQueries: readonly (readonly [question: string, ...pages: stri
   ['rotate gossip encryption key', 'docs/security'],
   ['enable mTLS', 'docs/security'],
   ['which ports do I open in the firewall', 'docs/operations'],
-  ['deploy on Kubernetes', 'docs/operations'],
+  ['deploy on Kubernetes', 'docs/kubernetes'],
   ['no cluster leader', 'docs/troubleshooting'],
   ['Prometheus alerts', 'docs/monitoring'],
   // S3

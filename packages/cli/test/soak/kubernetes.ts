@@ -36,7 +36,7 @@ const deployment = { name: 'service-deployment', manifest: example('deployment.y
 const recipes: readonly Recipe[] = [
   deployment,
   { name: 'service-statefulset', manifest: example('statefulset.yaml'), workload: 'statefulset/notes' },
-  { name: 'operations-page', manifest: requireBlock('pod'), workload: 'statefulset/grp' },
+  { name: 'kubernetes-page', manifest: requireBlock('pod'), workload: 'statefulset/grp' },
 ];
 /** Shows that the checks can fail: after a drain, this one has two pods on one host. */
 const mistake = { ...deployment, name: 'mistake', manifest: deployment.manifest.replace(/^ *minDomains.*\n/m, '') };

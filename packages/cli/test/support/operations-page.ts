@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { manualRoot } from '../released/last-release.ts';
@@ -11,15 +11,16 @@ export interface PageCommand {
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** Ways to start a node that the operations page shows. */
+/** Ways to start a node that the deployment guides show. */
 export const startForms = ['shell', 'unit', 'container', 'pod'] as const;
 export type StartForm = (typeof startForms)[number];
 
-/** The lines of the code block that follows `<!-- run: NAME -->` on the operations, backup or security page. @throws Error there is none */
+/** The lines of the code block that follows `<!-- run: NAME -->` on a page directly in `docs`. @throws Error there is none */
 export function requireBlock(name: string): string {
   // In a list the block is indented.
   const block = new RegExp(`^( *)<!-- run: ${name} -->\\n\\n *\`\`\`\\w*\\n([\\s\\S]*?)^ *\`\`\`$`, 'm');
-  const [, indent = '', lines] = block.exec(['operations.md', 'backup.md', 'security.md'].map(read).join('')) ?? [];
+  const pages = globSync('*.md', { cwd: join(manualRoot, 'docs') });
+  const [, indent = '', lines] = block.exec(pages.map(read).join('')) ?? [];
   if (lines === undefined) throw new Error(`the manual has no block "run: ${name}"`);
   return lines.replaceAll(new RegExp(`^${indent}`, 'gm'), '');
 }
@@ -48,7 +49,7 @@ export function firewallOfTable(): string {
 export function startCommand(form: StartForm, roles: string): PageCommand {
   const { line, env } = { shell, unit, container, pod }[form]();
   const role = /(?<=--role[ =])[\w,]+/;
-  if (!role.test(line)) throw new Error(`docs/operations.md: the command "${form}" has no --role`);
+  if (!role.test(line)) throw new Error(`the manual's command "${form}" has no --role`);
   return { line: line.replace(role, roles), env };
 }
 
