@@ -10,8 +10,9 @@ const [first, second, third] = [1, 2, 3].map((fill) => Buffer.alloc(32, fill)) a
 test('a key on any line of the key file must stay, and another may go', async () => {
   const file = join(await temporaryFolder(), 'cluster.key');
   await writeFile(file, `${first.toString('base64')}\n${second.toString('hex')}\n`, { mode: 0o600 });
-  for (const key of [first, second])
+  for (const key of [first, second]) {
     await expect(requireUnlisted(file, key, readKeys)).rejects.toThrow('still lists the key');
+  }
   await expect(requireUnlisted(file, third, readKeys)).resolves.toBeUndefined();
 });
 
