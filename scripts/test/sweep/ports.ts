@@ -115,7 +115,7 @@ export const portSubjects: readonly Subject[] = [
     methods: without('close'),
   },
   part('the transport with faults', faultyDatagrams, asTransport(faultyDatagrams)),
-  part('the streams with faults', faultyTcp, asStreams(faultyTcp, { review: 'Only `faults` calls it.' })),
+  part('the streams with faults', faultyTcp, asStreams(faultyTcp, { updateStalls: 'Only `faults` calls it.' })),
   part('Faults', async (scene) => (await faulty(scene)).faults, {
     methods: { set: [{ loss: 0 }], block: [['127.0.0.1:1']], ...without('get', 'unblock') },
   }),

@@ -75,7 +75,7 @@ async function isAboveZero(port: number, metric: string): Promise<boolean> {
   return value !== '0';
 }
 
-function ofKv(store: Kv, { defer }: Place, tooLarge: RegExp): Omit<Contract, 'crash'> {
+function ofKv(store: Kv, { defer }: Place, tooLarge: RegExp, justTooLong = 1_700_000): Omit<Contract, 'crash'> {
   defer(() => store.close());
   const { signal } = new AbortController();
   return {
@@ -87,7 +87,7 @@ function ofKv(store: Kv, { defer }: Place, tooLarge: RegExp): Omit<Contract, 'cr
     },
     refused: [
       [() => store.put('', '1'), /^KV_KEY_INVALID/],
-      [() => store.put('a', text(1_700_000)), tooLarge],
+      [() => store.put('a', text(justTooLong)), tooLarge],
       [() => store.put('a', text(3_000_000)), tooLarge],
     ],
     timedOut: /KV_UNAVAILABLE:/,
@@ -129,7 +129,8 @@ async function embeddedKv(place: Place, how: { thread?: boolean; share?: boolean
 
 async function httpKv(place: Place): Promise<Contract> {
   const { servers, port, crash } = await oneServer(place, 7, [swim(), kv(), httpApi()]);
-  const client = ofKv(connectKv({ servers, logger: place.logger }), place, /^NODE_BODY_TOO_LARGE.* 2,?000,?000 bytes/);
+  const tooLarge = /^NODE_BODY_TOO_LARGE.* 2,?000,?000 bytes/;
+  const client = ofKv(connectKv({ servers, logger: place.logger }), place, tooLarge, 2_100_000);
   return { ...client, hasStream: () => isAboveZero(port, 'grp_kv_watchers'), crash };
 }
 
