@@ -785,7 +785,8 @@ class GroupNode implements LocalGroup<unknown> {
 
   /**
    * Handles a message that the application has no listener or reader for. Its state, if it has one, now differs from
-   * that of the others, so this member gives it to nobody and leaves. That is no error if it was ending anyway.
+   * that of the others, so this member gives it to nobody and leaves. If it was ending anyway, that is not an
+   * error.
    */
   #onUnheard(): void {
     if (!this.#hasState) return;

@@ -79,7 +79,10 @@ export interface Host extends Listenable<HostEvent>, Closable {
   close(): Promise<void>;
   /** Resolves when the node has stopped, with the error that stopped it or with undefined. Never rejects. */
   readonly closed: Promise<GrpError | undefined>;
-  /** Like `close`, but with options. A later call with `leave: false` cuts short a leave that is in progress. */
+  /**
+   * Like `close`, but with options. A later call with `leave: false` cuts short a leave that is in progress. If the
+   * options are invalid, the node still stops, and the call then rejects.
+   */
   stop(options?: StopOptions): Promise<void>;
   /** `await using host = await createHost(…)` calls `close()` at the end of the block. */
   [Symbol.asyncDispose](): Promise<void>;

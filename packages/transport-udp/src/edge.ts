@@ -61,7 +61,7 @@ export function keyRequirement(options: {
 }): (address: string) => void {
   const { keys, keyFile, insecure } = options;
   const hint =
-    'Create a key with "grp keygen cluster.key", and give it to every member in the option keyFile. On a network that you trust, pass insecure: true. If the other members already run without a key, set GRP_INSECURE=1 for now, because they can only get a key all together.';
+    'Create a key with "grp keygen cluster.key", and give it to every member in the option keyFile. On a network that you trust, pass insecure: true. If the other members already run without a key, set GRP_INSECURE=1 instead, until you can restart all of them with a key.';
   return (address) => requireProtection({ address, isProtected: (keys ?? keyFile) !== undefined, insecure, hint });
 }
 

@@ -1,3 +1,4 @@
+// Keeps what the user has typed in the browser's storage, so that neither a reload nor a move to another node loses it.
 import { signal } from '@preact/signals';
 import {
   draftIn,

@@ -12,7 +12,7 @@ const protectionError = defineErrors({
   PORT_UNPROTECTED: {
     kind: 'usage',
     message: 'Other hosts could reach $port and read or change everything.',
-    hint: 'Create a key with "grp keygen cluster.key", copy it to every host, and pass --key-file (in a program, the option keyFile or keys). On a network that you trust, pass --insecure (insecure: true). If the other nodes already run without a key, set GRP_INSECURE=1 for now, because they can only get a key all together.',
+    hint: 'Create a key with "grp keygen cluster.key", copy it to every host, and pass --key-file (in a program, the option keyFile or keys). On a network that you trust, pass --insecure (insecure: true). If the other nodes already run without a key, set GRP_INSECURE=1 instead, until you can restart all of them with a key.',
   },
   SECRET_UNENCRYPTED: {
     kind: 'usage',

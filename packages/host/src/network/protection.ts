@@ -12,7 +12,7 @@ import { isForClients } from './ports.ts';
 type Secrets = Pick<ResolvedOptions, 'keyring' | 'tls' | 'isInsecure'>;
 
 const hint =
-  'Create a key with "grp keygen cluster.key", copy it to every host, and pass --key-file. On a network that you trust, pass --insecure. If the other nodes already run without a key, set GRP_INSECURE=1 for now, because they can only get a key all together.';
+  'Create a key with "grp keygen cluster.key", copy it to every host, and pass --key-file. On a network that you trust, pass --insecure. If the other nodes already run without a key, set GRP_INSECURE=1 instead, until you can restart all of them with a key.';
 
 /** A port that a node is about to open. */
 interface PlannedPort {

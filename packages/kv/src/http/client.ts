@@ -598,7 +598,7 @@ export class KvHttpClient implements KvBackend {
 
   /**
    * Switches to the store of a given address that has refused the client's own. A server without a final name may only
-   * be starting or fenced, which is no reason to end the leases. Never rejects.
+   * be starting or fenced, so it does not end the leases. Never rejects.
    */
   async #adoptStoreAt(server: string): Promise<void> {
     if (this.#adopting.has(server)) return;

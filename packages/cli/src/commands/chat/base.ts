@@ -101,7 +101,7 @@ export abstract class ChatCommand extends GrpCommand {
   /**
    * Runs `work` with a client for the chat servers, and then closes the client. Commands that need no login, such as
    * `register` and `login`, call this directly.
-   * @param use `login` and `register` create a session or an account, perhaps in another chat than the saved login's
+   * @param use `login` and `register` create a session or an account, possibly not in the chat of the saved login
    */
   async withServers<Value>(
     flags: ChatFlagValues,
