@@ -1,7 +1,7 @@
 // Members that join without the option `expect` still find the other half of their group.
 import { expect, test } from 'vitest';
 import { Lists } from './support/lists.ts';
-import { outcome } from './support/world.ts';
+import { addressOf, outcome } from './support/world.ts';
 
 test.each([
   { names: 'a b', how: 'crash', pauseMs: 0 },
@@ -58,6 +58,72 @@ test.each([[[]], [['c']]])('an excluded member keeps the last state if a restart
   const { world } = lists;
   for (const name of ['a', 'b']) world.crash(name, 'host');
   world.network.heal();
+  void lists.join('a', seeds);
+  void lists.join('b', ['a']);
+  await lists.untilWhole();
+  for (const name of world.names) expect(lists.process(name).items).toEqual(['milk']);
+});
+
+/** Cuts c off, and restarts the other members of its view one after the other, while d and e keep the group running. */
+async function withOutdatedMember(restarted: readonly string[]): Promise<Lists> {
+  const lists = new Lists(['a', 'b', 'c', 'd', 'e']);
+  const { world } = lists;
+  for (const name of ['a', 'b', 'c']) await outcome(world, lists.join(name, name === 'a' ? [] : world.names));
+  await outcome(world, lists.send('a', 'milk'));
+  world.network.partition(['c']);
+  await world.run(3_000);
+  for (const name of ['d', 'e', ...restarted]) {
+    if (restarted.includes(name)) world.crash(name, 'host');
+    await outcome(world, lists.join(name, world.names));
+  }
+  expect(await outcome(world, lists.send('d', 'eggs'))).toBe('delivered');
+  return lists;
+}
+
+test.each([['a'], ['a b']])('a member that was cut off creates no second group after restarts of %s', async (names) => {
+  // Seed 475 of the simulation found this.
+  const restarted = names.split(' ');
+  const lists = await withOutdatedMember(restarted);
+  const { world } = lists;
+  for (const name of restarted) world.crash(name, 'host');
+  world.network.partition(['c', ...restarted]);
+  for (const name of restarted) void lists.join(name, world.names);
+  await world.run(30_000);
+  expect(await outcome(world, lists.send('c', 'tea'))).toBe('GMS_NO_QUORUM');
+  expect(world.node('c').trouble).toContain(`${addressOf(world, 'd')}, ${addressOf(world, 'e')}`);
+});
+
+test('requests to join that arrive after their senders have joined elsewhere create no second group', async () => {
+  const lists = new Lists(['a', 'b', 'c']);
+  const { world } = lists;
+  await lists.form(world.names);
+  // The others replace each other. Each asks c too, whose process finds both requests when it resumes.
+  world.network.partition(['c']);
+  await world.run(5_000);
+  world.pause('c');
+  world.network.heal();
+  for (const name of ['a', 'b']) {
+    await outcome(world, world.node(name).leave());
+    world.crash(name, 'host');
+    await outcome(world, lists.join(name, world.names));
+  }
+  await outcome(world, lists.send('a', 'eggs'));
+  world.network.partition(['c']);
+  world.resume('c');
+  await world.run(10_000);
+  expect(await outcome(world, lists.send('c', 'tea'))).toBe('GMS_NO_QUORUM');
+
+  world.network.heal();
+  await lists.untilWhole();
+  expect(lists.process('c').items).toEqual(['milk', 'eggs']);
+});
+
+test.each([[[]], [['c']]])('a survivor continues when the majority restarts, a with the seeds %j', async (seeds) => {
+  const lists = new Lists(['a', 'b', 'c']);
+  const { world } = lists;
+  await lists.form(world.names);
+  for (const name of ['a', 'b']) world.crash(name, 'host');
+  await world.run(5_000);
   void lists.join('a', seeds);
   void lists.join('b', ['a']);
   await lists.untilWhole();

@@ -217,8 +217,8 @@ export interface Founding {
    */
   readonly foundWith?: readonly Address[] | undefined;
   /**
-   * Set if the join has no option `expect`. After an exclusion, this member then does not create the group while any
-   * address is silent, because the majority may be running there.
+   * Set if the join has no option `expect`. After an exclusion or the loss of the majority, this member then creates no
+   * new group while any address is silent, because the majority may be running there.
    */
   readonly waitsForAll?: boolean | undefined;
 }
@@ -341,6 +341,8 @@ export interface Applicant {
   readonly member: GroupMember;
   /** The request number at which the node's messages will continue. */
   readonly nextRequest: number;
+  /** When the node first asked. */
+  readonly since: Millis;
   /** When the node last asked. An applicant that stops asking has joined elsewhere or has ended. */
   readonly at: Millis;
   /** When the node last confirmed, in response to `propose`, that it still wants to join. */

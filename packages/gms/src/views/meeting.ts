@@ -23,7 +23,7 @@ import { noteHeard, noteSending } from './outsiders.ts';
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
 import { hasState } from '../transfer/kept-state.ts';
 import { foundGroup, dissolveGroup, continueAlone } from './lifecycle.ts';
-import { askIfGone, isOut, isCoordinator, detectRestart, coordinatorOf } from './membership.ts';
+import { admissible, askIfGone, isOut, isCoordinator, detectRestart, coordinatorOf } from './membership.ts';
 import type { PresenceState, PresenceBody } from '../protocol/messages.ts';
 import type { Stamp } from '../protocol/frames.ts';
 import type { ViewTable } from './view-table.ts';
@@ -39,6 +39,11 @@ const offerMs = 1_500;
 const commitmentMs = 2 * offerMs;
 /** A group without a majority waits this long for its members to return before it offers to end. */
 const minorityTimeoutMs = 5_000;
+/**
+ * A node that has asked to join for this long is in no group. A single request proves nothing, because a partition may
+ * have delayed it.
+ */
+const askingMs = 1_000;
 
 /** Runs every `meetMs`. Announces this group to the next few outsiders, in round-robin order. */
 export function onMeetDeadline(group: GroupState): void {
@@ -229,7 +234,7 @@ export function continueAfterLoss(group: GroupState): void {
   const lost = table.view.members.filter(({ id }) => isOut(group, id));
   if (lost.length < meeting.lostCount) meeting.returnedAt = now;
   meeting.lostCount = lost.length;
-  if (!isCoordinator(group, table)) return;
+  if (!isCoordinator(group, table) || addressesInDoubt(group, table).length > 0) return;
 
   // `replaced` has the members that are known to have restarted or dropped out.
   const unaccountedCount = lost.filter(({ id }) => !group.membership.replaced.has(id)).length;
@@ -245,6 +250,19 @@ export function continueAfterLoss(group: GroupState): void {
   const ownTurnAt = meeting.passedAt === undefined ? now : meeting.passedAt + config.flushTimeoutMs;
   if (now < ownTurnAt) return deadlines.set('recover', ownTurnAt);
   continueAlone(group);
+}
+
+/**
+ * Returns the addresses that keep a member without `expect` from recovering. The others may have excluded this member
+ * behind a partition, and restarted one by one. Their group would still be running, and a second one would lose
+ * messages with a receipt. So the node at every address that this member knows must be asking to join it.
+ *
+ * A pair is the exception, because the other member cannot have decided a view that this member has not accepted.
+ */
+export function addressesInDoubt(group: GroupState, table: ViewTable): Address[] {
+  if (group.founding.waitsForAll !== true || (table.size === 2 && group.flush.accepted === undefined)) return [];
+  const asking = admissible(group).filter(({ since, at }) => at - since >= askingMs);
+  return outsiders(group, table).filter((address) => !asking.some(({ member }) => member.address === address));
 }
 
 /**
