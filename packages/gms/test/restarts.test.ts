@@ -93,29 +93,18 @@ test.each([['a'], ['a b']])('a member that was cut off creates no second group a
   expect(world.node('c').trouble).toContain(`${addressOf(world, 'd')}, ${addressOf(world, 'e')}`);
 });
 
-test('requests to join that arrive after their senders have joined elsewhere create no second group', async () => {
+test('a survivor does not continue after one request from each node, which a partition may have delayed', async () => {
   const lists = new Lists(['a', 'b', 'c']);
   const { world } = lists;
   await lists.form(world.names);
-  // The others replace each other. Each asks c too, whose process finds both requests when it resumes.
-  world.network.partition(['c']);
+  for (const name of ['a', 'b']) world.crash(name, 'host');
   await world.run(5_000);
-  world.pause('c');
-  world.network.heal();
-  for (const name of ['a', 'b']) {
-    await outcome(world, world.node(name).leave());
-    world.crash(name, 'host');
-    await outcome(world, lists.join(name, world.names));
-  }
-  await outcome(world, lists.send('a', 'eggs'));
+  const { foundingId } = world.node('c');
+  for (const name of ['a', 'b']) void lists.join(name, ['c']);
+  await world.run(100);
   world.network.partition(['c']);
-  world.resume('c');
   await world.run(10_000);
-  expect(await outcome(world, lists.send('c', 'tea'))).toBe('GMS_NO_QUORUM');
-
-  world.network.heal();
-  await lists.untilWhole();
-  expect(lists.process('c').items).toEqual(['milk', 'eggs']);
+  expect(world.node('c').foundingId).toBe(foundingId);
 });
 
 test.each([[[]], [['c']]])('a survivor continues when the majority restarts, a with the seeds %j', async (seeds) => {
