@@ -30,7 +30,7 @@ export const gmsConfig = defineConfig(
     ackBytes: setting(32_768, 'bytes', [1, 16 * mebibyte]),
     /**
      * How long a member may delay an acknowledgement, so that one of its own messages can carry it. There is no delay
-     * in a view in which calls of multicast() need the acknowledgements.
+     * if a call of multicast() may be waiting for the acknowledgement.
      */
     ackDelayMs: setting(20, 'ms', [0, 1_000]),
     /**

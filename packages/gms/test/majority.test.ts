@@ -156,6 +156,19 @@ test('a group that only posts still delays its acknowledgements', () => {
   expect(sent.filter((kind) => kind === 'ack').length).toBeLessThan(30);
 });
 
+test("in a group of three, a follower's calls cause no extra acknowledgements, even after one of the leader", () => {
+  const ring = wholeRing(3);
+  ring.post('n1', wantsReceipt);
+  ring.runFor(100);
+  const sent: GroupMessage['kind'][] = [];
+  ring.loses = (_, { kind }) => sent.push(kind) < 0;
+  for (let count = 0; count < 100; count++) {
+    ring.post('n2', wantsReceipt);
+    ring.runUntil(() => receiptsOf(ring) === count + 2, 200);
+  }
+  expect(sent.filter((kind) => kind === 'ack').length).toBeLessThan(100);
+});
+
 test('each call ends, and no resolved message is lost, when a minority is cut off or crashes', async () => {
   let resolvedCount = 0;
   for (let seed = 1; seed <= scaled(20); seed++) {

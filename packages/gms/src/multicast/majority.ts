@@ -48,6 +48,16 @@ export function awaitMajority({ majority, now }: GroupState, { first, last, segm
   }
 }
 
+/** At a follower, notes whether a frame has a message that only acknowledgements can secure. */
+export function noteReceived({ majority }: GroupState, { table, segments, last }: Batch): void {
+  if (segments.some(({ rank }) => needsAcks(table, rank))) majority.lastNeedingAcks = last;
+}
+
+/** Whether a sender may be waiting for this follower's acknowledgement. */
+export function isAckAwaited({ majority, multicast }: GroupState): boolean {
+  return majority.isUrgent && majority.lastNeedingAcks > multicast.ackedAt;
+}
+
 /** At the leader, works out which messages a majority has, and tells the senders that are waiting for them. */
 export function announceSecured(group: GroupState, table: ViewTable): void {
   const { majority, multicast, now } = group;

@@ -39,7 +39,9 @@ import type { Batch } from './log.ts';
 import {
   announceSecured,
   awaitMajority,
+  isAckAwaited,
   learnSecured,
+  noteReceived,
   reportSecured,
   resetMajority,
   stableMessage,
@@ -89,7 +91,7 @@ export function onOrdered(group: GroupState, from: Address, message: OrderedMess
   const { log, table } = group;
   if (message.first + message.count - 1 <= log.received) return;
   if (table === undefined || message.first !== log.received + 1) return need(group, from);
-  appendToLog(group, table, message);
+  noteReceived(group, appendToLog(group, table, message));
   group.multicast.unackedBytes += message.frame.length;
   if (group.blockedAt === undefined) learnStable(group, message.stable);
 }
@@ -413,7 +415,7 @@ function acknowledge(group: GroupState, table: ViewTable): void {
     else if (deadlines.get('stable') === undefined) deadlines.set('stable', now + config.stableDelayMs);
   } else if (log.received > multicast.ackedAt) {
     // If a request of this member is in flight, another frame is about to arrive, and one `ack` can cover both.
-    const isAwaited = group.majority.isUrgent && group.own.isDrained;
+    const isAwaited = isAckAwaited(group) && group.own.isDrained;
     if (isSafe || isAwaited || multicast.unackedBytes >= config.ackBytes) sendAck(group, table);
     else if (deadlines.get('ack') === undefined) deadlines.set('ack', now + config.ackDelayMs);
   }

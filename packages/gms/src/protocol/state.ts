@@ -268,6 +268,8 @@ class MajorityState {
   hasAsked = false;
   /** Whether a member of the view waits for acknowledgements, so that the followers must not delay them. */
   isUrgent = false;
+  /** At a follower, the last message in its log whose sender would need acknowledgements for a receipt. */
+  lastNeedingAcks = 0;
   /** The last message that is known to be secured. */
   secured = 0;
   /** The last message that was reported to the driver as secured. */
