@@ -91,7 +91,8 @@ async function written(pieces: readonly Uint8Array[]): Promise<string> {
 async function putInParts(s3: TestClient, path: string, content: Buffer, cutAt: number): Promise<void> {
   const [uploadId = ''] = (await s3.send('POST', path, { query: { uploads: '' } })).all('UploadId');
   let parts = '';
-  for (const [index, body] of [content.subarray(0, cutAt), content.subarray(cutAt)].entries()) {
+  const bodies = cutAt > content.length ? [content] : [content.subarray(0, cutAt), content.subarray(cutAt)];
+  for (const [index, body] of bodies.entries()) {
     const { headers } = await s3.send('PUT', path, { query: { uploadId, partNumber: `${index + 1}` }, body });
     parts += `<Part><PartNumber>${index + 1}</PartNumber><ETag>${headers.get('etag')}</ETag></Part>`;
   }
@@ -554,6 +555,9 @@ test('restore-version keeps the factor, the metadata and the parts of an object,
   expect(found).toMatchObject({ ...headers, 'x-amz-version-id': String(version) });
   await undo('docs/parts');
   expect((await s3.send('GET', '/docs/parts', { query: { partNumber: '2' } })).headers.get('content-length')).toBe('9');
+  // This object is shorter than the digest of its parts.
+  await putInParts(s3, '/docs/short', ballast.subarray(0, 9), 5 * mebibyte);
+  expect(await undo('docs/short')).toMatchObject({ bytes: 9 });
 
   await store.client.ask(dfsApi.setrep, { replicas: 3, prefix: '' });
   expect(await undo('docs/page')).toMatchObject({ loweredFrom: 3 });

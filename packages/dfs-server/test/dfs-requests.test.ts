@@ -55,7 +55,7 @@ test.each([
   ['/v1/dfs/stat?name=a&verify=maybe', 'NODE_REQUEST_INVALID', 'verify'],
   ['/v1/dfs/stat?name=a&local', 'NODE_REQUEST_INVALID', 'local'],
   ['/v1/dfs/repair?pretty', 'NODE_REQUEST_INVALID', 'pretty'],
-  ['/v1/dfs/repair?local=true', 'NODE_REQUEST_INVALID', 'local'], // only the master knows the state of the repair
+  ['/v1/dfs/repair?local=true', 'NODE_REQUEST_INVALID', 'local must be false'],
   ['/v1/dfs/inventory?x', 'NODE_REQUEST_INVALID', 'x'],
   ['/v1/dfs/files/a?versoin=1', 'NODE_REQUEST_INVALID', 'versoin'],
 ])('%s is refused, and the response says why', async (url, code, part) => {
@@ -72,8 +72,10 @@ test('a check begins on this node, and the state of the repair can be read', asy
   const begun = await app.inject({ method: 'POST', url: '/v1/dfs/repair', body: {} });
   expect([begun.statusCode, begun.json()]).toEqual([200, { schema: 'grp.dfs.repair-begun/1', node: 'n1' }]);
   state.answer = { kind: 'repair-status-reply', status: { idle: true, servers: [] } } as never;
-  const status = await app.inject({ method: 'GET', url: '/v1/dfs/repair' });
-  expect([status.statusCode, status.json()]).toMatchObject([200, { idle: true, servers: [] }]);
+  for (const url of ['/v1/dfs/repair', '/v1/dfs/repair?local=false', '/v1/dfs/repair?local=0']) {
+    const status = await app.inject({ method: 'GET', url });
+    expect([status.statusCode, status.json()]).toMatchObject([200, { idle: true, servers: [] }]);
+  }
 });
 
 test('a check needs no body, but refuses an unknown field', async () => {

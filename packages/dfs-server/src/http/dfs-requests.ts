@@ -21,7 +21,7 @@ import {
   writeQuorumOf,
 } from '@grp/dfs/internal';
 import type { PutFileResult } from '@grp/dfs/node';
-import { asDocument } from '@grp/host/internal';
+import { asDocument, invalid } from '@grp/host/internal';
 import { isoTime } from '@grp/host/api';
 import { copiedAttributes } from '@grp/s3/internal';
 import { asked, readCurrent } from '../asked.ts';
@@ -253,7 +253,8 @@ export class DfsRequests {
    * Returns the master's repair status. If versions are lost, which means that the master knows of no good replica, it
    * also names those that are confirmed to be gone for good.
    */
-  async repair(options: Pick<QueryOptions, 'signal'>) {
+  async repair(options: QueryOptions) {
+    if (options.local) throw invalid('local must be false, because only the master knows the state of the repair');
     const reply = await this.#ask({ kind: 'repair-status' }, 'repair-status-reply', options);
     const { unrepairable, ...status } = reply.status;
     const gone = status.lost > 0 ? await goneVersions(this.#part, this.#clock, unrepairable?.blobs) : [];
@@ -332,7 +333,8 @@ export class DfsRequests {
     const { manifest } = await found;
 
     try {
-      const { author, replicas, bytes: bytesHint } = manifest;
+      const { author, replicas } = manifest;
+      const bytesHint = manifest.parts?.bytes ?? manifest.bytes;
       // The attributes hold an S3 object's metadata. The copy keeps that metadata, but not the S3 version id.
       const bucket = manifest.attributes === undefined ? undefined : await access.bucket(bucketNameOf(name));
       const facts = await readCurrent(this.#part.group, this.#clock, () => wholeFactsOf(manifest, bucket, meta));

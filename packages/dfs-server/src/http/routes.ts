@@ -161,8 +161,8 @@ Removing a file also creates a version. To download several versions, run: grp d
   repair: get('/v1/dfs/repair', {
     summary: 'Show the state of the repair',
     right: 'read',
-    flags: {}, // refuses any query parameter
-    answer: (dfs: DfsRequests, _input, { signal }) => dfs.repair({ signal }),
+    flags: { local: toggle('') },
+    answer: (dfs: DfsRequests, input, { signal }) => dfs.repair({ ...input, signal }),
   }),
   checkAll: post('/v1/dfs/repair', {
     summary: 'Let this node check all its replicas now',
