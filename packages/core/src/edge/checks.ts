@@ -49,6 +49,8 @@ export interface OptionRules {
    * so a value of the wrong type is refused instead.
    */
   readonly isKept?: boolean;
+  /** The hint of the error for options that are not an object. */
+  readonly hint?: string;
 }
 
 interface Range {
@@ -222,7 +224,8 @@ export function checkOptions<Options extends object>(
   if (is.signal.holds(signal)) return checkTable(call, '', { signal }, table, rules) as Options;
   if (meansNoOptions(options)) return checkTable(call, '', {}, table, rules) as Options;
   // A string in place of the options may be meant as a key or token, so don't show it.
-  throw invalid(call, 'options', 'an object', typeText(options));
+  const hint = is.signal.holds(options) ? 'Pass the signal as { signal }.' : rules.hint;
+  throw invalid(call, 'options', 'an object', typeText(options), hint);
 }
 
 /**
@@ -364,8 +367,8 @@ function distance(one: string, other: string): number {
   return at(one.length, other.length);
 }
 
-function invalid(call: string, name: string, wanted: string, given: string): GrpError {
-  return edgeError('ARGUMENT_INVALID', { context: { call, name, wanted, given } });
+function invalid(call: string, name: string, wanted: string, given: string, hint?: string): GrpError {
+  return edgeError('ARGUMENT_INVALID', { context: { call, name, wanted, given }, hint });
 }
 
 /** Returns the name of the built-in class of a value, such as `Map`. This also works for values from another realm. */

@@ -178,7 +178,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       case 'source-ended':
         this.#onSource();
         this.#source = { bytes: input.bytes, sha256: input.sha256, ended: true };
-        return this.#checkSha256(input.sha256);
+        return this.#checkSource(input.bytes, input.sha256);
       case 'source-failed':
         if (this.#phase === 'committing') return; // enough servers have the content already
         return this.#fail({ code: 'DFS_SOURCE_CHANGED', context: { problem: input.problem } });
@@ -231,6 +231,17 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#blob = blobIdFrom(this.#options.random);
     this.#inDoubtAt = this.#now + promptMs;
     this.#sendRequest();
+  }
+
+  /** Fails the put if the source has ended before its announced length. Otherwise checks its SHA-256. */
+  #checkSource(bytes: number, sha256: string): void {
+    const { bytesHint = 0 } = this.#options;
+    if (bytes >= bytesHint) return this.#checkSha256(sha256);
+    this.#fail({
+      code: 'DFS_SOURCE_CHANGED',
+      context: { problem: `it ended after ${bytes} of ${bytesHint} bytes` },
+      hint: "Nothing was stored. Try again with the whole content. If you don't know its length, leave out bytesHint.",
+    });
   }
 
   /** Fails the put if the caller gave a SHA-256 and the content has a different one. */
@@ -692,7 +703,7 @@ export interface PutOptions extends Conditions, Omit<Details, 'attributes'> {
    * the store's log position.
    */
   readonly restoredVersion?: number | undefined;
-  /** The expected length of the content, so that servers with enough room are chosen. */
+  /** The expected length of the content, so that servers with enough room are chosen. Shorter content fails the put. */
   readonly bytesHint?: number | undefined;
   /** The expected SHA-256 of the content, in hexadecimal. If the content differs, the put fails and stores nothing. */
   readonly sha256?: string | undefined;

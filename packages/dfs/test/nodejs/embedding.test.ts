@@ -343,3 +343,31 @@ test('a put takes the length of a chunked upload, which is NaN, as unknown', () 
     expect(await put(Number(undefined))).toMatchObject({ bytes: 1 });
     expect(await codeOf(() => put(-1))).toBe('DFS_REQUEST_INVALID');
   }));
+
+test.each([0, 5, 3_000_000])('a stream of %i bytes is stored only if it reaches its bytesHint', (length) =>
+  inStore(async ({ client }) => {
+    const put = (bytesHint: number) => client.put('a', Readable.from([Buffer.alloc(length)]), { bytesHint });
+    await expect(put(length + 1)).rejects.toMatchObject({
+      code: 'DFS_SOURCE_CHANGED',
+      hint: expect.stringContaining('leave out bytesHint'),
+    });
+    expect(await codeOf(() => client.stat('a'))).toBe('DFS_NOT_FOUND');
+    for (const bytesHint of [length, Math.floor(length / 2)]) {
+      expect(await put(bytesHint)).toMatchObject({ bytes: length });
+    }
+  }),
+);
+
+test('the hint for a form that is no longer accepted names its replacement', () =>
+  inStore(async ({ client }) => {
+    const put = (options: object) => client.put('a', bytes('x'), options);
+    for (const [call, replacement] of [
+      [() => put({ ifVersion: null }), '{ ifAbsent: true }'],
+      [() => put({ at: new Date() }), 'date.getTime()'],
+      [() => client.stat('a', AbortSignal.abort() as never), '{ signal }'],
+      [() => client.versions('a', 5 as never), '{ limit, signal }'],
+      [() => client.remove('a', { ifVersion: null as never }), 'Correct the call'],
+    ] as const) {
+      await expect(call()).rejects.toMatchObject({ hint: expect.stringContaining(replacement) });
+    }
+  }));

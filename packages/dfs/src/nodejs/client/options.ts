@@ -98,9 +98,10 @@ export interface PutFileOptions
    */
   readonly requestId?: string | undefined;
   /**
-   * The length of a stream, if it is known. It is not enforced as a limit. With it, small files need fewer round trips,
-   * and the put can fail early if the quota or the disks have no room for this length. The servers reserve that room
-   * until the put ends. `NaN`, such as the number of a missing `Content-Length`, means that the length is unknown.
+   * The length of a stream, if it is known. If the stream ends sooner, the put fails with `DFS_SOURCE_CHANGED`. A
+   * longer stream is stored in full. With this option, small files need fewer round trips, and the put can fail early
+   * if the quota or the disks have no room for this length. The servers reserve that room until the put ends. `NaN`,
+   * such as the number of a missing `Content-Length`, means that the length is unknown.
    */
   readonly bytesHint?: number | undefined;
   /**
@@ -298,6 +299,14 @@ export const versionsChecks: OptionChecks<VersionsOptions> = {
 
 export const listChecks: OptionChecks<ListFilesOptions> = { ...versionsChecks, after: is.string };
 
+/** Hints for common mistakes, by the name of the call and of the invalid value. */
+const hints = new Map([
+  ['put ifVersion', 'Pass the number of a version, or { ifAbsent: true } if the file must not exist yet.'],
+  ['put at', 'Pass milliseconds, such as date.getTime().'],
+  ['remove at', 'Pass milliseconds, such as date.getTime().'],
+  ['versions options', 'Pass the options as { limit, signal }.'],
+]);
+
 /**
  * Checks the options of a call, and returns them.
  * @throws GrpError DFS_REQUEST_INVALID for an invalid value, which is the code that a server would respond with
@@ -313,7 +322,7 @@ export function checkCallOptions<Options extends WaitOptions>(
     if (!(cause instanceof GrpError) || cause.code !== 'ARGUMENT_INVALID') throw cause;
     throw dfsError('DFS_REQUEST_INVALID', {
       context: { problem: cause.message.slice(0, -1) }, // without its full stop
-      hint: cause.hint,
+      hint: hints.get(`${call} ${cause.context['name']}`) ?? cause.hint,
       cause,
     });
   }
