@@ -400,3 +400,9 @@ test.each([
   await clock.advance(7_000);
   expect(await kv.list({ prefix: '' })).toMatchObject([{ key: held.key }]);
 });
+
+test.each(['lease', 'grantLease'] as const)('the hint for %s(10) names the option to use', async (call) => {
+  await expect(start().kv[call](wrong(10))).rejects.toMatchObject({
+    hint: expect.stringContaining('{ ttlMs: 10_000 }'),
+  });
+});

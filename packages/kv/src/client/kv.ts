@@ -66,6 +66,7 @@ import {
   checkName,
   clockCheck,
   leaseChecks,
+  leaseRules,
   lockChecks,
   putChecks,
   readChecks,
@@ -399,7 +400,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** Creates a lease, which this process renews until the lease is closed. */
   lease(options: KvLeaseOptions): Promise<KvLease> {
     return this.#calls.run('kv.lease', options, () => {
-      const { ttlMs, ...wait } = checkOptions('kv.lease', options, leaseChecks);
+      const { ttlMs, ...wait } = checkOptions('kv.lease', options, leaseChecks, leaseRules);
       return KvLease.open(this.#client, ttlMs, wait);
     });
   }
@@ -407,7 +408,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** Like `lease`, but the lease is not renewed automatically. Returns its id and its time to live in seconds. */
   grantLease(options: KvLeaseOptions): Promise<{ readonly id: bigint; readonly ttl: number }> {
     return this.#calls.run('kv.grantLease', options, () => {
-      const { ttlMs, ...wait } = checkOptions('kv.grantLease', options, leaseChecks);
+      const { ttlMs, ...wait } = checkOptions('kv.grantLease', options, leaseChecks, leaseRules);
       return grantLease(this.#backend, ttlMs, wait);
     });
   }

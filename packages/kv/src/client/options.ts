@@ -84,6 +84,7 @@ export const readChecks: OptionChecks<KvListOptions> = {
 };
 export const putChecks: OptionChecks<KvPutOptions> = { ...waitChecks, lease: is.anything, ttlMs };
 export const leaseChecks: OptionChecks<KvLeaseOptions> = { ...waitChecks, ttlMs: required(ttlMs) };
+export const leaseRules = { hint: 'Pass the time to live in milliseconds, such as { ttlMs: 10_000 } for 10 seconds.' };
 export const signalChecks: OptionChecks<WatchOptions> = { signal: is.signal };
 export const watchChecks: OptionChecks<KvWatchOptions> = {
   ...signalChecks,
