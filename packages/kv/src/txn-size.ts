@@ -86,60 +86,63 @@ export function sizeOfEncodedTxn(txn: Uint8Array): TxnSize {
     let [comparisons, successes, failures] = [0, 0, 0];
     const nested: Uint8Array[] = [];
     const reader = new ByteReader(bytes);
+    const readNested = (): void => {
+      // With this many, one of the lists is too long for any limit, so the others need not be measured.
+      if (nested.length > 2 * largestTxn.ops) reader.skip(reader.varint());
+      else nested.push(reader.bytes());
+    };
     while (reader.remaining > 0) {
       const tag = reader.varint();
       if (tag === compareTag) comparisons++;
-      if (tag === successTag) successes++;
-      if (tag === failureTag) failures++;
-      const isOperation = tag === successTag || tag === failureTag;
-      if (!isOperation || successes + failures > 2 * largestTxn.ops) skipField(reader, tag);
-      else {
-        const inner = nestedIn(reader);
-        if (inner !== undefined) nested.push(inner);
-      }
+      if (tag === successTag) successes += countRequests(reader, readNested);
+      else if (tag === failureTag) failures += countRequests(reader, readNested);
+      else skipField(reader, tag);
     }
     return { ops: Math.max(comparisons, successes, failures), nested };
   });
 }
 
-/** Reads a `RequestOp`, and returns its transaction if it has one. As in the decoder, the last of several wins. */
-function nestedIn(reader: ByteReader): Uint8Array | undefined {
+/**
+ * Reads a `RequestOp`, and returns how many operations it counts as. That is normally one. But the encoding can hold
+ * several requests, and the decoder builds them all before it keeps the last, so each of them counts.
+ * @param readNested must consume the length and the content of a nested transaction
+ */
+function countRequests(reader: ByteReader, readNested: () => void): number {
   return reader.nested(() => {
-    let txn: Uint8Array | undefined;
+    let requests = 0;
     while (reader.remaining > 0) {
       const tag = reader.varint();
-      if (tag === nestedTag) txn = reader.bytes();
+      if (isBytesTag(tag)) requests++;
+      if (tag === nestedTag) readNested();
       else skipField(reader, tag);
     }
-    return txn;
+    return Math.max(1, requests);
   });
 }
 
-/**
- * Counts the comparisons and operations of an encoded `TxnRequest`, at all depths. That includes a nested transaction
- * that a later one in the same operation replaces, because the decoder builds it too.
- */
+/** Counts the comparisons and operations of an encoded `TxnRequest`, at all depths. */
 export function itemsOfEncodedTxn(txn: Uint8Array): number {
   const reader = new ByteReader(txn);
   let items = 0;
-  const readOperation = (): void => {
-    while (reader.remaining > 0) {
-      const tag = reader.varint();
-      if (tag === nestedTag) reader.nested(readTxn);
-      else skipField(reader, tag);
-    }
-  };
+  const readNested = (): void => reader.nested(readTxn);
   const readTxn = (): void => {
     while (reader.remaining > 0) {
       const tag = reader.varint();
-      const isOperation = tag === successTag || tag === failureTag;
-      if (isOperation || tag === compareTag) items++;
-      if (isOperation) reader.nested(readOperation);
-      else skipField(reader, tag);
+      if (tag === compareTag) items++;
+      if (tag === successTag || tag === failureTag) {
+        // `readNested` adds to `items` too, so `items += countRequests(…)` would lose its count.
+        const requests = countRequests(reader, readNested);
+        items += requests;
+      } else skipField(reader, tag);
     }
   };
   readTxn();
   return items;
+}
+
+/** Counts an encoded command of a client's batch, together with its comparisons and operations. */
+export function itemsOfCommand(command: Uint8Array): number {
+  return command[0] === commandTag ? 1 + itemsOfEncodedTxn(new ByteReader(command, 1).bytes()) : 1;
 }
 
 function skipField(reader: ByteReader, tag: number): void {

@@ -158,15 +158,15 @@ test('a server refuses malformed bytes, a wrong request id and an oversized tran
   expect(service.revision).toBe(1);
 });
 
-test('a binary transaction may have as many objects as one in JSON, even if the decoder drops them', async () => {
+test('a binary transaction may have as many objects as one in JSON, even if no list is too long', async () => {
   const { service } = oneServer();
   const field = (number: number, ...parts: Uint8Array[]): Uint8Array =>
     new ByteWriter().u8(bytesTag(number)).bytes(Buffer.concat(parts)).finish();
-  // The only operation has two nested transactions. The second one is empty, and replaces the first.
+  service.checkTxnSize = () => undefined; // as if the limits had been raised
   const ask = (comparisons: number): Promise<Uint8Array> => {
-    const first = field(4, Buffer.alloc(2 * comparisons, field(1)));
-    return answerBinaryRequest(service, { name: 'txn', body: field(1, field(2, first, field(4))) }, {});
+    const nested = field(2, field(4, Buffer.alloc(2 * comparisons, field(1))));
+    return answerBinaryRequest(service, { name: 'txn', body: field(1, Buffer.alloc(50 * nested.length, nested)) }, {});
   };
-  expect(decodeResponse(await ask(1_000)).revision).toBe(1);
-  await expect(ask(jsonObjectsMax)).rejects.toMatchObject({ code: 'KV_REQUEST_INVALID' });
+  expect(decodeResponse(await ask(0)).revision).toBe(1);
+  await expect(ask(jsonObjectsMax / 50)).rejects.toThrow(`more than ${jsonObjectsMax} comparisons and operations`);
 });

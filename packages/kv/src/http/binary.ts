@@ -14,7 +14,15 @@ import { RangeRequest, RangeResponse } from '../messages.ts';
 import { isTooOld } from '../positioned-log.ts';
 import { bytesTag } from '../tags.ts';
 import { itemsOfEncodedTxn, sizeOfEncodedTxn } from '../txn-size.ts';
-import { commandNamed, commands, invalid, jsonObjectsMax, requestIdBytes, type ServingBackend } from './documents.ts';
+import {
+  checkBatch,
+  checkItems,
+  commandNamed,
+  commands,
+  invalid,
+  requestIdBytes,
+  type ServingBackend,
+} from './documents.ts';
 
 /** The content type of binary requests and responses. A server that takes it lists it in its status. */
 export const binaryType = 'application/x-protobuf';
@@ -109,6 +117,7 @@ async function execute(
   options: ExecuteOptions,
 ): Promise<{ readonly revision: number; readonly write: WriteContent }> {
   if (name === 'batch' && backend.batch !== undefined) {
+    checkBatch(content);
     // Each response in a batch has its own revision.
     const answers = await backend.batch(content, options);
     return { revision: 0, write: (writer) => writer.raw(answers) };
@@ -124,10 +133,7 @@ async function execute(
   }
   if (kind === 'txn') {
     await backend.checkTxnSize?.(sizeOfEncodedTxn(content), options);
-    // An empty comparison takes two bytes, but almost a hundred times as many once it is decoded.
-    if (itemsOfEncodedTxn(content) > jsonObjectsMax) {
-      throw invalid(`it has more than ${jsonObjectsMax} comparisons and operations`);
-    }
+    checkItems(itemsOfEncodedTxn(content));
   }
   const command = { case: kind, value: decoded(request, content) } as unknown as CommandRequest;
   const id = requestId.length === 0 ? undefined : new Uint8Array(requestId);

@@ -11,11 +11,11 @@ import type { GrpErrorInit, Millis } from '@grp/core';
 import { create } from '@grp/core/internal';
 import type { Shape, Field } from '@grp/core/wire';
 import type { AtRevision, ExecuteOptions, KvBackend } from '../backend.ts';
-import type { CommandRequest } from '../codec.ts';
+import { commandsOfBatch, type CommandRequest } from '../codec.ts';
 import { kvError } from '../errors.ts';
 import * as kv from '../messages.ts';
 import { isTooOld } from '../positioned-log.ts';
-import { sizeOfJsonTxn, type TxnSize } from '../txn-size.ts';
+import { itemsOfCommand, sizeOfJsonTxn, type TxnSize } from '../txn-size.ts';
 
 /** A backend that may be a server, which knows the limits of a transaction (see `KvService.checkTxnSize`). */
 export interface ServingBackend extends KvBackend {
@@ -82,6 +82,7 @@ async function responseTo(
   if (name === 'batch' && backend.batch !== undefined) {
     // Parsing the text as the key of a range request validates and decodes its base64.
     const { key: commands } = parseMessage(kv.RangeRequest, { key: rest['commands'] });
+    checkBatch(commands);
     return { answers: Buffer.from(await backend.batch(commands, options)).toString('base64') };
   }
   if (name === 'range') {
@@ -101,6 +102,25 @@ async function responseTo(
   const command = { case: kind, value: parseMessage(request, rest) } as unknown as CommandRequest;
   const { revision, value } = await backend.execute(command, { ...options, requestId: parseId(requestId) });
   return { revision, ...jsonOf(response, value as object) };
+}
+
+/**
+ * Applies the limit on objects to an encoded batch, which every server would have to decode from the log.
+ * @throws GrpError KV_REQUEST_INVALID
+ */
+export function checkBatch(batch: Uint8Array): void {
+  // Each item takes at least two bytes, so most batches need not be counted.
+  if (batch.length <= 2 * jsonObjectsMax) return;
+  checkItems((commandsOfBatch(batch) ?? []).reduce((sum, command) => sum + itemsOfCommand(command), 0));
+}
+
+/**
+ * Applies the limit on objects to the number of comparisons and operations in an encoded request. An empty comparison
+ * takes two bytes, but almost a hundred times as many once it is decoded.
+ * @throws GrpError KV_REQUEST_INVALID
+ */
+export function checkItems(items: number): void {
+  if (items > jsonObjectsMax) throw invalid(`it has more than ${jsonObjectsMax} comparisons and operations`);
 }
 
 /**
