@@ -494,9 +494,7 @@ export const logNotes: Readonly<Record<string, Note>> = {
   'tls.refused': [
     "Check that the server uses [TLS](../security.md#tls-and-mtls), that its certificate is valid for this name, and that each side trusts the other's certificate.",
   ],
-  'tracker.damage': [
-    'Check the disk, and read the hint. If the tracker has written the file again, nothing is lost. If it started without part of its journal, **recent changes may be lost**, so check the channels, bans and roles.',
-  ],
+  'tracker.damage': ['Check the disk, and read the hint. If the tracker has written the file again, nothing is lost.'],
   'tracker.entry-refused': [
     "What the entry described is missing from the tracker's state.",
     'Check the channel, ban or role that the key names, and set it again if necessary.',

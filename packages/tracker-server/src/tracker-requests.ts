@@ -17,7 +17,7 @@ export interface PolicyDocument extends GroupInfo {
   readonly invited?: readonly string[];
   /** The members that have dropped out of the channel because of an outage, and may return. */
   readonly absent?: readonly string[];
-  /** The nicks on the `allow` list that are not reserved, so that anybody can take them while they are not in use. */
+  /** The nicks on the `allow` list that anybody can take, because they are not reserved and nobody has used them. */
   readonly unreserved?: readonly string[];
 }
 

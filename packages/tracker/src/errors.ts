@@ -80,7 +80,7 @@ const table = {
   TRACKER_INVITE_ONLY: {
     kind: 'denied',
     message: '$group is invite-only.',
-    hint: 'Ask to be invited. An invitation that was used belongs to one identity key, so with a new key, ask for uninvite and then invite. A program keeps its key with dataDir.',
+    hint: 'Ask to be invited. An invitation or a nick on the allow list belongs to the first identity key that uses it. With a new key, ask for uninvite and then invite, or to be taken off the list and put back. A program keeps its key with dataDir.',
   },
   TRACKER_JOURNAL_CORRUPT: {
     kind: 'failure',

@@ -1,5 +1,6 @@
 // Single rules. The messenger's `model.test.ts` tries them together.
 import { describe, expect, test } from 'vitest';
+import { toBase64 } from '../src/encoding.ts';
 import { hostOfPattern } from '../src/hosts.ts';
 import type { CommandName, ResultOf } from '../src/index.ts';
 import { admissionOf } from '../src/server/admission.ts';
@@ -446,4 +447,36 @@ test('an invitation for somebody who is in the group belongs to them at once', a
   await execute('invite', { nick: 'bob' });
   await settle(bob.client.close());
   expect(await ask(await add('eve', { nick: 'bob' }), 'join')).toBe('TRACKER_INVITE_ONLY');
+});
+
+test('a nick on the allow list belongs to the first key that uses it, until it is taken off the list', async () => {
+  const { add, ask, execute, cutPower, settle } = await meet();
+  await execute('policy', { access: 'allow', allow: ['Mia', 'joe'] });
+  let visits = 0;
+  /** Joins as mia with this person's key, and goes home again. */
+  async function visit(person: string) {
+    const visitor = await add(['first', 'second', 'third', 'fourth', 'fifth'][visits++] as string, {
+      nick: 'mia',
+      signer: signerOf(person),
+    });
+    const outcome = await ask(visitor, 'join');
+    await settle(visitor.client.close());
+    return outcome;
+  }
+  expect(await visit('mia')).toBe('done');
+  await cutPower();
+  expect(await execute('policy', { allow: ['joe', 'mia', 'kim'] })).toMatchObject({ unreserved: ['joe', 'kim'] });
+  expect([await visit('eve'), await visit('mia')]).toEqual(['TRACKER_INVITE_ONLY', 'done']);
+  for (const allow of [[], ['mia']]) await execute('policy', { allow });
+  expect([await visit('joe'), await visit('mia')]).toEqual(['done', 'TRACKER_INVITE_ONLY']);
+});
+
+test('the nick of a member who is put on the allow list belongs to that member immediately', async () => {
+  const { add, bob, ask, execute, settle } = await meet();
+  await execute('policy', { access: 'allow', allow: ['bob'] });
+  await settle(bob.client.close());
+  const eve = await add('eve', { nick: 'bob' });
+  expect(await ask(eve, 'join')).toBe('TRACKER_INVITE_ONLY');
+  await execute('policy', { allow: ['bob', `key:${toBase64(signerOf('eve').publicKey)}`] });
+  expect(await ask(eve, 'join')).toBe('done');
 });

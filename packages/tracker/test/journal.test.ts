@@ -135,8 +135,24 @@ describe('the journal', () => {
     expect((await open(world)).seen.events).toEqual(['tracker.journal-torn']);
 
     world.disk('a').rot(file, journal.bytes - 5);
-    const { entries, seen } = await open(world);
-    expect([[...entries.keys()], seen.events]).toEqual([['key1'], ['tracker.damage']]);
+    await expect(open(world)).rejects.toMatchObject({ hint: expect.stringContaining('delete journal.end') });
+    await settled(world, disk.remove('journal.end'));
+    expect([...(await open(world)).entries.keys()]).toEqual(['key1']);
+  });
+
+  test('is not refused because a power cut has lost a line that only an earlier start has read', async () => {
+    for (let ms = 0; ms < 5; ms += 0.2) {
+      const { world, journal } = await withTwoLines();
+      journal.put(3, 'key3', 'value');
+      await world.run(ms);
+      world.crash('a', 'process');
+      world.restart('a');
+      const second = await open(world);
+      await settled(world, second.journal.close());
+      world.crash('a', 'host');
+      world.restart('a');
+      expect((await open(world)).entries).toEqual(second.entries);
+    }
   });
 
   test.each(['removed', 'cut'])(
@@ -164,7 +180,7 @@ describe('the journal', () => {
     },
   );
 
-  test('uses an incomplete compaction only if nothing else is left, and says so', async () => {
+  test('uses an incomplete compaction only if the operator decides so', async () => {
     const { world, journal, disk } = await withTwoLines();
     const firstLine = await settled(world, disk.read(file, 0, journal.bytes / 2));
     await settled(world, disk.append('journal.new', firstLine));
@@ -172,8 +188,9 @@ describe('the journal', () => {
 
     await settled(world, disk.append('journal.new', firstLine));
     await settled(world, disk.remove(file));
-    const { entries, seen } = await open(world);
-    expect([entries.size, seen.events]).toEqual([1, ['tracker.damage']]);
+    await expect(open(world)).rejects.toMatchObject({ hint: expect.stringContaining('rename journal.new') });
+    await settled(world, disk.rename('journal.new', file));
+    expect((await open(world)).entries.size).toBe(1);
   });
 
   test('refuses a format that it does not know', async () => {

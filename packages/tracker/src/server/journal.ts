@@ -100,20 +100,16 @@ export class Journal {
     const names = await disk.list('');
     const bytes = names.includes(file) ? await disk.read(file, 0, await disk.size(file)) : undefined;
     const end = bytes === undefined ? 0 : this.#replay(bytes, entries);
-    const isLastLineLost = names.includes(endFile) && (await this.#compareWithEndFile(bytes === undefined ? -1 : end));
+    if (names.includes(endFile)) await this.#compareWithEndFile(end);
     if (names.includes(freshFile)) await disk.remove(freshFile); // A usable file would have been renamed above.
     if (bytes === undefined) return entries;
 
-    if (isLastLineLost) {
-      const hint =
-        'The last line was safely written, but is now corrupt or missing. The tracker starts without it. Check the latest bans and roles, and the disk.';
-      logger.log('error', 'tracker.damage', { file, hint });
-    }
     if (end < bytes.length) {
-      if (!isLastLineLost) logger.log('warn', 'tracker.journal-torn', { bytes: bytes.length - end });
+      logger.log('warn', 'tracker.journal-torn', { bytes: bytes.length - end });
       await disk.truncate(file, end);
-      await disk.sync(file);
     }
+    // If the process crashed, its last line may not be synced yet. It must be before `endFile` records it.
+    await disk.sync(file);
     this.bytes = end;
     for (const [key, value] of entries) this.#updateLive(key, JSON.stringify(value));
     return entries;
@@ -149,18 +145,17 @@ export class Journal {
 
   /**
    * Recovers from a crash during a compaction. If that compaction was repairing a damaged journal, `freshFile` may be
-   * the only good copy. A complete `freshFile` therefore replaces the journal. An incomplete one is used only if both
-   * the journal and `endFile` are missing.
+   * the only good copy. A complete `freshFile` therefore replaces the journal. An incomplete one is ignored.
+   * @throws GrpError TRACKER_JOURNAL_CORRUPT if an incomplete `freshFile` is all that is left
    */
   async #finishCompaction(): Promise<void> {
-    const { disk, logger } = this.#options;
+    const { disk } = this.#options;
     const names = await disk.list('');
     if (!names.includes(freshFile)) return;
 
     if (!this.#isCompacted(await disk.read(freshFile, 0, await disk.size(freshFile)))) {
       if (names.includes(file) || names.includes(endFile)) return;
-      const hint = `The file is missing. The tracker starts from ${freshFile}, which may be incomplete. Check channels, bans and roles.`;
-      logger.log('error', 'tracker.damage', { file, hint });
+      throw recordsLost(0, `rename ${freshFile} to ${file}`);
     }
     await this.#replaceFile();
   }
@@ -178,23 +173,17 @@ export class Journal {
   }
 
   /**
-   * Uses `endFile` to detect that synced lines are missing from the end of the journal. Returns true if the journal
-   * ends just before the last line that `endFile` recorded. The tracker can start without that one line.
-   * @param end the offset after the journal's last valid line, or -1 if the journal's file does not exist
-   * @throws GrpError TRACKER_JOURNAL_CORRUPT if more than that line is missing
+   * Uses `endFile` to detect that synced lines, which may hold a ban, are missing from the end of the journal.
+   * @param end the offset after the journal's last valid line, or 0 if it has none or does not exist
+   * @throws GrpError TRACKER_JOURNAL_CORRUPT
    */
-  async #compareWithEndFile(end: number): Promise<boolean> {
+  async #compareWithEndFile(end: number): Promise<void> {
     const text = fromUtf8(await this.#options.disk.read(endFile, 0, endFileBytesMax)) ?? '';
     const [firstHash = '', offset = ''] = text.split(' ');
-    if (text !== this.#formatEndFile(firstHash, Number(offset))) return false; // `endFile` itself is corrupt.
-    const isSameFile = end <= 0 || firstHash === this.#firstHash;
-    if (end < Number(offset) && isSameFile) {
-      const hint = `Restore the data directory from a copy. To continue without these records, delete ${endFile} in it.`;
-      const { code, kind, message, context } = trackerError('TRACKER_JOURNAL_CORRUPT', { offset: Math.max(0, end) });
-      throw new GrpError({ code, kind, message, context, hint });
-    }
+    if (text !== this.#formatEndFile(firstHash, Number(offset))) return; // `endFile` itself is corrupt.
+    const isSameFile = end === 0 || firstHash === this.#firstHash;
+    if (end <= Number(offset) && isSameFile) throw recordsLost(end, `delete ${endFile}`);
     this.#endFileText = text;
-    return end === Number(offset) && isSameFile;
   }
 
   /** Returns the text of `endFile`, with a checksum. Its length is fixed, so that it can be overwritten in place. */
@@ -400,6 +389,13 @@ export class Journal {
       this.#liveBytes += key.length + json.length;
     }
   }
+}
+
+/** Returns the error for a journal that lacks confirmed records. `step` says how to start without them. */
+function recordsLost(offset: number, step: string): GrpError {
+  const hint = `Restore the data directory from a copy. To continue without these records, ${step} in it, and then check the bans and roles.`;
+  const { code, kind, message, context } = trackerError('TRACKER_JOURNAL_CORRUPT', { offset });
+  return new GrpError({ code, kind, message, context, hint });
 }
 
 const entriesField = listOf(pair(textField(Infinity), { read: (value) => value }), Infinity);

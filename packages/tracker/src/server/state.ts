@@ -46,7 +46,7 @@ import {
   type NoticeName,
 } from '../wire/messages.ts';
 import { Responses } from './responses.ts';
-import { flag, listOf, optional, text, whole, type ValueOf } from '../wire/fields.ts';
+import { flag, listOf, optional, pair, text, whole, type ValueOf } from '../wire/fields.ts';
 
 export interface TrackerMachineOptions {
   readonly config: TrackerConfig;
@@ -491,6 +491,8 @@ export const policyFields = {
   /** `allow` and `deny` as the user typed them, before folding. A stored record may lack them. */
   allowTyped: optional(patternsField),
   denyTyped: optional(patternsField),
+  /** Pairs of a folded nick on `allow` and the public key of its first user, who is the only one that it admits. */
+  allowKeys: optional(listOf(pair(text(512), text(64)), 64)),
   /** The number of members at which the group refuses newcomers. */
   limit: whole(),
   /** If true, only members with the role `voice` or above may speak. */

@@ -442,7 +442,7 @@ const resultShapes = {
     invited: textsField,
     /** The members that are out of the view because of an outage, and may return. */
     absent: textsField,
-    /** The nicks on the allow list that are not reserved, so that anybody can take them while they are not in use. */
+    /** The nicks on the allow list that anybody can take, because they are not reserved and nobody has used them. */
     unreserved: textsField,
     /** Present if the lists have more entries. Pass it as `after` to get the next page. */
     next: optional(numberField),
