@@ -27,10 +27,6 @@ test('each right includes the weaker ones, and only `all` includes a misspelled 
   ]);
 });
 
-test('the only word of a file is its token, whatever it starts with', () => {
-  expect(parsed(`\n#${first}\n`)).toMatchObject([{ secret: `#${first}`, right: 'all' }]);
-});
-
 test('a comment may follow a token, and a # within a token is none', () => {
   expect(parsed(`${first}#1 # for Ann\n${first} right=read #was right=all`)).toMatchObject([
     { secret: `${first}#1`, right: 'all' },
@@ -43,6 +39,7 @@ test.each([
   [`${first}\n name=deploy-pipeline right=read # CI`, 'line 2 has a name or a right, but no token'],
   [`${first} # dashboard right=read`, 'line 1 has its right in a comment'],
   ['# no token', 'it has no token'],
+  [`#${first}\n`, 'it has no token'],
   [`${first}\nshort`, 'line 2 must start with 16 to 512'],
   [`${first} read`, 'line 1 may have only name=NAME and right=RIGHT'],
   [`${first} rights=read`, 'line 1 may have only'],

@@ -64,7 +64,7 @@ export const nodeError = defineErrors({
   NODE_TOKEN_INVALID: {
     kind: 'usage',
     message: 'The token file $file is invalid: $problem.',
-    hint: 'Each line is TOKEN [name=NAME] [right=all|write|read|metrics]. This prints a new token: head -c 32 /dev/urandom | base64',
+    hint: 'Each line is TOKEN [name=NAME] [right=all|write|read|metrics]. A line that starts with # is a comment, so replace a token that starts with #. This prints a new token: head -c 32 /dev/urandom | base64',
   },
   NODE_TLS_INVALID: {
     kind: 'usage',

@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { systemClock, systemRandom, type Aead, type Keyring } from '@grp/core';
+import { systemClock, systemRandom, type Aead, type Keyring, type Logger } from '@grp/core';
 import { expect, test } from 'vitest';
 import { ClientPorts } from '../src/clients/client-ports.ts';
 import type { TlsFiles } from '../src/clients/tls-files.ts';
@@ -105,11 +105,12 @@ test.each([false, true])('a node with a key can lose its last token, and restart
   await secret(tokenFile, 'the-token-of-yesterday');
   const given = { keys: [first], tokenFile, insecure };
   const running = await reloading(given);
-  await secret(tokenFile, '# no tokens');
+  await secret(tokenFile, '#the-token-of-yesterday');
   await running.reload();
   const restarted = await reloading(given);
   for (const { clients } of [running, restarted]) {
     expect(clients.tokens.refusalOf('the-token-of-yesterday', 'metrics')).toBe('wrong-token');
+    expect(clients.tokens.refusalOf('#the-token-of-yesterday', 'metrics')).toBe('wrong-token');
     expect(clients.tokens.refusalOf(undefined, 'metrics')).toBe('no-token');
   }
   await secret(tokenFile, 'the-token-of-today');
@@ -135,7 +136,9 @@ test.each(['keyFile', 'tlsCert'] as const)('a token is withdrawn although %s is 
   await secret(files.tokenFile, 'the-token-of-yesterday', 'the-token-of-today');
   await secret(files.tlsCert, testCertificate);
   await secret(files.tlsKey, testKey);
-  const { options, seen, clients, reload } = await reloading(files);
+  const logged: unknown[] = [];
+  const logger: Logger = { log: (_level, event, fields) => void logged.push([event, fields]) };
+  const { options, seen, clients, reload } = await reloading({ ...files, logger });
   await secret(files.tokenFile, 'the-token-of-today');
   await secret(files.keyFile, second);
   await secret(files[broken], 'damaged');
@@ -143,4 +146,5 @@ test.each(['keyFile', 'tlsCert'] as const)('a token is withdrawn although %s is 
   expect(clients.tokens.refusalOf('the-token-of-yesterday', 'metrics')).toBe('wrong-token');
   expect(clients.tokens.refusalOf('the-token-of-today', 'all')).toBeUndefined();
   expect([options.keyring?.keys().map((key) => key[0]), seen]).toEqual([[1], []]);
+  expect(logged).toContainEqual(['node.tokens-withdrawn', expect.objectContaining({ names: 'line-1' })]);
 });

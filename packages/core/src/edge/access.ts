@@ -92,13 +92,11 @@ interface TokenLine {
 
 /** Splits the lines of a token file into words, skipping empty lines and comment lines. */
 export function tokenLines(text: string): readonly TokenLine[] {
-  // If the whole file is a single word, that word is the token, even if it starts with `#`.
-  const hasComments = /\s/.test(text.trim());
   return text.split('\n').flatMap((line, index) => {
     const [secret = '', ...words] = line.trim().split(/\s+/);
     const commentAt = words.findIndex((word) => word.startsWith('#'));
     const comment = commentAt === -1 ? [] : words.splice(commentAt);
-    return secret === '' || (hasComments && secret.startsWith('#')) ? [] : [{ index, secret, words, comment }];
+    return secret === '' || secret.startsWith('#') ? [] : [{ index, secret, words, comment }];
   });
 }
 

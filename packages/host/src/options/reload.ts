@@ -28,6 +28,7 @@ export function secretsReload(options: ResolvedOptions, { clients, clock, roles 
     // The tokens come first, so that an error in another file cannot keep a withdrawn token valid.
     const tokens = tokenFile === undefined ? [] : await readTokens(tokenFile, { hasKey: keyring !== undefined });
     const withdrawn = clients.tokens.replace(tokens);
+    if (withdrawn.length > 0) logger.log('info', 'node.tokens-withdrawn', { names: withdrawn.join(',') });
     const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
     const [old, tls] = [clients.tls(), await readTls(given)];
     if (old !== undefined && tls !== undefined) checkRenewal(old, tls, clock.wallMs());
