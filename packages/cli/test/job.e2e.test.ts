@@ -1,8 +1,10 @@
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { shellWord } from '@grp/core/internal';
 import { isLong } from '@grp/testkit/long';
@@ -138,6 +140,45 @@ test('an input that cannot be saved serves the first attempt, but no retry runs 
   const failsOnce = `sh -c '[ $GRP_JOB_ATTEMPT = 2 ] && exec wc -c; head -c 10 > /dev/null; exit 1'`;
   await expect(crontab(line('unsaved', failsOnce))).rejects.toMatchObject({ stdout: '' });
   expect(await lastRun('unsaved')).toMatchObject({ result: 'failed', attempt: 2 });
+});
+
+/** Starts a job that reads one line of `input`, and makes it lose its run. A later attempt prints its own input. */
+async function loseRun(name: string, input: string | undefined, ...flags: string[]) {
+  const script = `if [ $GRP_JOB_ATTEMPT = 1 ]; then read line; touch ${name}.began; exec sleep 60; fi; cat; echo end`;
+  const [program, ...words] = [...grpCommand, ...once(name, 'sh', '-c', script)] as [string, ...string[]];
+  words.splice(words.indexOf('--cron'), 0, '--ttl', '3s', ...flags);
+  const job = spawn(program, words, { cwd: dir, stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'] });
+  try {
+    const code = new Promise((resolve) => job.once('exit', resolve));
+    const ended = Promise.all([code, text(job.stdout as Readable), text(job.stderr as Readable)]);
+    job.stdin?.end(input);
+    await expect.poll(() => existsSync(join(dir, `${name}.began`))).toBe(true);
+    // While the process is stopped, its lease ends.
+    job.kill('SIGSTOP');
+    await new Promise((resolve) => setTimeout(resolve, 4_000));
+    job.kill('SIGCONT');
+    return await ended;
+  } finally {
+    job.kill('SIGKILL');
+  }
+}
+
+test('a lost run is not repeated on the rest of a pipe, but is left to another host', async () => {
+  const [code, stdout, stderr] = await loseRun('partial', 'one\ntwo\n');
+  expect([code === 0, stdout, stderr]).toEqual([false, '', expect.stringContaining('--retries')]);
+  expect(await crontab('printf "one\\ntwo\\n" | job partial --time-zone UTC -- cat')).toBe('one\ntwo\n');
+  expect(await lastRun('partial')).toMatchObject({ result: 'ok' });
+});
+
+test.each([
+  { name: 'copied', input: 'one\ntwo\n', flags: ['--retries', '1'] },
+  { name: 'unpiped', input: undefined, flags: [] },
+])('a lost run is repeated if its whole input is available ($name)', async ({ name, input, flags }) => {
+  expect(await loseRun(name, input, ...flags)).toEqual([0, `${input ?? ''}end\n`, expect.any(String)]);
+});
+
+test('a job leaves the input of an enclosing loop alone', async () => {
+  expect(await crontab('seq 2 | while read n; do job loop$n -- echo $n; done')).toBe('1\n2\n');
 });
 
 test('a command waits for its reader, and fails if the reader goes away', async () => {

@@ -8,7 +8,8 @@
 // - If our output is a regular file, the command writes to it directly, and we read the tail back afterwards.
 // - Otherwise, the command writes to a pipe. We keep the tail of what passes through, and relay it to our own output.
 // - The command inherits our stdin. If that is a pipe and the job has retries, saved-input.ts relays it instead, and
-//   keeps a copy, so that each attempt can read it from the start.
+//   keeps a copy, so that each attempt can read it from the start. Without retries, we don't touch the pipe, because
+//   an enclosing `while read` loop may need it. This host then cannot repeat a run that it has lost.
 //
 // `loggedStreams` is for jobs that a node runs. Their commands get no input, and their output goes to the node's log.
 //
@@ -75,6 +76,14 @@ export class OwnStreams {
   }
 
   /**
+   * Whether a second attempt would get the whole input. Of a pipe that the first attempt has inherited, we cannot tell
+   * how much it has read, or even whether the pipe was empty.
+   */
+  get canRepeat(): boolean {
+    return this.#hasRetries || !isInputPipe();
+  }
+
+  /**
    * Returns the streams for the next attempt.
    * @throws a system error if an earlier attempt's input could not be saved
    */
@@ -91,8 +100,7 @@ export class OwnStreams {
    * read from the start. A pipe can be read only once, so if there are retries, all attempts read it through a copy.
    */
   async #openInput(signal: AbortSignal): Promise<CommandInput> {
-    const stats = fs.fstatSync(0);
-    if (this.#hasRetries && isPosix && (stats.isFIFO() || stats.isSocket())) {
+    if (this.#hasRetries && isPosix && isInputPipe()) {
       this.#saved ??= new SavedInput();
       return this.#saved.open(signal);
     }
@@ -102,6 +110,11 @@ export class OwnStreams {
     this.#isFirst = false;
     return { descriptor: this.#reopened ?? 0 };
   }
+}
+
+function isInputPipe(): boolean {
+  const stats = fs.fstatSync(0);
+  return stats.isFIFO() || stats.isSocket();
 }
 
 /** Returns streams that give the command no input, and pass each line of its output to `onLine`. */

@@ -12,7 +12,7 @@
 // All commands may fail over to another node (`oneNode: false`). `shared` lists the flags that may also come from a
 // `GRP_*` variable or the file in `GRP_CONFIG`. The user is warned of such a value for a flag in `selects`.
 import { usageError } from '../../frame/errors.ts';
-import type { GrpError } from '@grp/core';
+import { GrpError } from '@grp/core';
 import type { JobContext, JobRun, JobStatus } from '@grp/jobs';
 import { command } from '../../frame/base.ts';
 import { CommandFailure, jobFlags, jobOptions, runJobCommand } from './command-job.ts';
@@ -156,7 +156,14 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       const streams = new OwnStreams({ hasRetries: (flags.retries ?? 0) > 0 });
       /** The outcome of the last attempt on this host, if there was one. It decides the exit code. */
       let attempt: { readonly failure?: unknown } | undefined;
+      /** The number of the run that the last attempt belonged to. */
+      let begunRun: number | undefined;
+      /** Aborts if this host must leave the run to another, because it no longer has the command's input. */
+      const handBack = new AbortController();
       const work = async (context: JobContext): Promise<string> => {
+        if (context.run.number === begunRun && !streams.canRepeat) handBack.abort(inputGone(name));
+        handBack.signal.throwIfAborted();
+        begunRun = context.run.number;
         attempt = {};
         try {
           return await runJobCommand(words, context, await streams.open(context.signal));
@@ -182,6 +189,8 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
           onChange: (news) => hook?.notify(news),
         });
         signal.addEventListener('abort', () => void jobs.close({ waitMs: flags['shutdown-wait'] }));
+        // Closing records the attempt as stopped instead of failed, so that another host repeats the run.
+        handBack.signal.addEventListener('abort', () => void jobs.close());
         try {
           return await jobs.once(name, options, work);
         } finally {
@@ -189,9 +198,12 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
         }
       })
         .catch((cause: unknown) => {
-          throw signal.aborted ? interruption.cutShort('the job has not ended', afterStop) : cause;
+          if (signal.aborted) throw interruption.cutShort('the job has not ended', afterStop);
+          if (!handBack.signal.aborted) throw cause;
+          return undefined;
         })
         .finally(() => hook?.settle(signal));
+      handBack.signal.throwIfAborted();
 
       // Pass on the command's exit code. If this host made no attempt, say what became of the run instead.
       const failure = attempt?.failure;
@@ -297,3 +309,12 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
     'is removed',
   ),
 };
+
+function inputGone(name: string): GrpError {
+  return new GrpError({
+    code: 'JOB_LOST',
+    kind: 'conflict',
+    message: `This host lost its run of ${name}, and does not repeat it, because the command may have read from the pipe that is its input.`,
+    hint: 'Another host can repeat the run. To let this host do so, add < /dev/null if the command needs no input. Otherwise, redirect a file with <, or add --retries, which keeps a copy of the input.',
+  });
+}
