@@ -19,6 +19,6 @@ export { Jobs, openJobs } from './jobs.ts';
 export type { JobNews } from './machine.ts';
 export { type CloseOptions, type JobContext, type JobFunction, type JobOptions, type JobsOptions } from './options.ts';
 export type { JobEvent } from './reporter.ts';
-export { changeJob, listJobs, listRuns, type JobStatus } from './records.ts';
+export { changeJob, listJobs, listRuns, type JobStatus } from './admin.ts';
 export type { ScheduleText } from './schedule.ts';
 export type { JobPolicy, JobRecord, JobRun, RunResult } from './state.ts';

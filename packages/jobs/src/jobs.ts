@@ -61,6 +61,7 @@ import {
   type JobsOptions,
 } from './options.ts';
 import type { JobStore, JobStoreLease } from './ports.ts';
+import { removeForgotten } from './admin.ts';
 import * as records from './records.ts';
 import { Reporter, type JobEvent } from './reporter.ts';
 import { handedBack, type AttemptEnd } from './rules.ts';
@@ -574,7 +575,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
       if (beat % 360 === 359) {
         // Remove the jobs that are so long overdue that apparently no program schedules them any more.
         const now = this.#machine.clusterTime(this.#time());
-        await records.removeForgotten(this.#store, now, { signal: leaseEnded }).catch(() => {});
+        await removeForgotten(this.#store, now, { signal: leaseEnded }).catch(() => {});
       }
       await sleep(this.#clock, publishClockMs, leaseEnded);
     }

@@ -1,5 +1,5 @@
-// How jobs are laid out in the key-value store. `Jobs` reads and writes its state through this file, which also has the
-// public functions that inspect and control jobs: `listJobs`, `listRuns` and `changeJob`.
+// How jobs are laid out in the key-value store. `Jobs` and the functions in admin.ts read and write the store through
+// this file.
 //
 // All keys begin with `grp.jobs/`:
 //
@@ -15,31 +15,26 @@
 // A record has the job's schedule, its latest run, and the watermark `through`: all scheduled times up to and including
 // it have been dealt with. The job's next time is therefore the first one after the watermark.
 import type { Millis } from '@grp/core';
-import { isRecord, checkOptions, checkValue, is, waitChecks } from '@grp/core/internal';
+import { isRecord } from '@grp/core/internal';
 import { jobError } from './errors.ts';
 import type { JobView } from './job.ts';
 import type { JobWrite } from './machine.ts';
-import { memo } from './memo.ts';
-import { storedSchedule, withOwed } from './owed.ts';
-import type { JobStore, JobStoreEntry, JobStoreOperation, JobStoreOptions } from './ports.ts';
-import { isOpen, overdueMs, throughOf, type JobRecord, type JobRun } from './state.ts';
+import type { JobStore, JobStoreCondition, JobStoreEntry, JobStoreOperation, JobStoreOptions } from './ports.ts';
+import type { JobRecord, JobRun } from './state.ts';
 
 const root = 'grp.jobs/';
 export const statePrefix = `${root}state/`;
+const recordPrefix = `${statePrefix}job/`;
 const heldPrefix = `${statePrefix}held/`;
 const clockPrefix = `${statePrefix}clock/`;
 /** The number of runs that the history keeps for each job. */
 const runsMax = 100;
-/** How many times `changeJob` tries its compare-and-swap before it fails with JOB_BUSY. */
-const changeTriesMax = 20;
-/** The size of the cache in `nextTime`. An entry takes about 150 bytes. */
-const nextTimesMax = 50_000;
 
-const recordKey = (name: string): string => `${statePrefix}job/${name}`;
+const recordKey = (name: string): string => recordPrefix + name;
 const heldKey = (name: string): string => heldPrefix + name;
 export const clockKey = (session: string): string => clockPrefix + session;
-const runKey = (name: string, number: number): string =>
-  `${root}runs/${name}/${String(number % runsMax).padStart(2, '0')}`;
+const runPrefix = (name: string): string => `${root}runs/${name}/`;
+const runKey = (name: string, number: number): string => runPrefix(name) + String(number % runsMax).padStart(2, '0');
 
 /** @throws GrpError JOB_NAME_INVALID */
 export function checkName(name: string): void {
@@ -48,17 +43,14 @@ export function checkName(name: string): void {
   throw jobError('JOB_NAME_INVALID', { context: { name: shown } });
 }
 
-const storeCheck = is.objectWith('txn');
-const checksWithNow = { ...waitChecks, now: is.number() };
-
 type Keys = string | { readonly prefix: string };
+type Reader = Pick<JobStore, 'txn'> & {
+  list?(keys: Keys, options: JobStoreOptions): Promise<readonly JobStoreEntry[]>;
+};
+type TxnResponse = Awaited<ReturnType<JobStore['txn']>>;
 
 /** Reads with `list` if the store has it, because a token that may only read cannot send transactions. */
-async function readEntries(
-  store: Pick<JobStore, 'txn'> & { list?(keys: Keys, options: JobStoreOptions): Promise<readonly JobStoreEntry[]> },
-  keys: Keys,
-  options: JobStoreOptions,
-): Promise<readonly JobStoreEntry[]> {
+async function readEntries(store: Reader, keys: Keys, options: JobStoreOptions): Promise<readonly JobStoreEntry[]> {
   if (typeof store.list === 'function') return store.list(keys, options);
   return (await store.txn({ do: [{ get: keys }] }, options)).results[0]?.entries ?? [];
 }
@@ -75,14 +67,19 @@ export type StateChange =
 export function changeOf(key: string, entry: JobStoreEntry | undefined, revision: number): StateChange | undefined {
   const [kind, name = ''] = key.slice(statePrefix.length).split('/');
   if (kind === 'clock') return { type: 'clock', session: name, wall: entry && timeOf(entry) };
-  if (kind === 'held') {
-    // The revision at which a hold was written is its fencing token.
-    const value = entry && { session: entry.value, token: entry.revision };
-    return { type: 'view', view: { name, revision, hold: { value } } };
-  }
-  if (kind !== 'job') return undefined;
-  const record = { value: entry && parseJobRecord(entry.value), revision: entry?.revision ?? 0 };
-  return { type: 'view', view: { name, revision, record } };
+  if (kind === 'held') return { type: 'view', view: { name, revision, hold: holdOf(entry) } };
+  if (kind === 'job') return { type: 'view', view: { name, revision, record: recordOf(entry) } };
+  return undefined;
+}
+
+/** Decodes a job's record. A record that does not exist gets the revision 0. */
+function recordOf(entry: JobStoreEntry | undefined) {
+  return { value: entry && parseJobRecord(entry.value), revision: entry?.revision ?? 0 };
+}
+
+/** Decodes a job's hold. The revision at which it was written is its fencing token. */
+function holdOf(entry: JobStoreEntry | undefined) {
+  return { value: entry && { session: entry.value, token: entry.revision } };
 }
 
 /** Parses the value of a clock key. Returns 0 if somebody has stored something other than a number there. */
@@ -121,18 +118,15 @@ const readOperations = (name: string): readonly JobStoreOperation[] => [
   { get: heldKey(name) },
 ];
 
-/** Decodes the response to `readOperations`. A record that does not exist gets the revision 0. */
-function viewOf(
-  name: string,
-  {
-    revision,
-    results,
-  }: { readonly revision: number; readonly results: Awaited<ReturnType<JobStore['txn']>>['results'] },
-): JobView {
+/** Decodes the response to `readOperations`. */
+function viewOf(name: string, { revision, results }: TxnResponse): JobView {
   const [stored, held] = results.slice(-2).map(({ entries }) => entries[0]);
-  const record = { value: stored && parseJobRecord(stored.value), revision: stored?.revision ?? 0 };
-  return { name, revision, record, hold: { value: held && { session: held.value, token: held.revision } } };
+  return { name, revision, record: recordOf(stored), hold: holdOf(held) };
 }
+
+/** The condition that a key was last changed at `revision`. The revision 0 requires that the key does not exist. */
+const isAt = (key: string, revision: number): JobStoreCondition =>
+  revision === 0 ? { key, exists: false } : { key, revision };
 
 /** Reads a job's record and its hold, both at the same revision. @throws the errors of the store */
 export async function readJob(store: JobStore, name: string, options?: JobStoreOptions): Promise<JobView> {
@@ -164,16 +158,8 @@ export async function writeJob(
   if (hold === 'take') steps.push({ put: heldKey(name), value: session, lease });
   if (hold === 'release') steps.push({ delete: heldKey(name) });
 
-  // The revision 0 means that the job has no record yet. A hold's token is the revision at which it was written.
-  const transaction = {
-    if: [
-      revision === 0 ? { key: recordKey(name), exists: false } : { key: recordKey(name), revision },
-      held === undefined ? { key: heldKey(name), exists: false } : { key: heldKey(name), revision: held.token },
-    ],
-    do: steps,
-    else: readOperations(name),
-  };
-  const response = await store.txn(transaction, options);
+  const conditions = [isAt(recordKey(name), revision), isAt(heldKey(name), held?.token ?? 0)];
+  const response = await store.txn({ if: conditions, do: steps, else: readOperations(name) }, options);
   if (!response.succeeded) return viewOf(name, response);
 
   // The write took effect, so the new state is known without reading it.
@@ -188,153 +174,49 @@ async function readOutput(store: JobStore, key: string, options: JobStoreOptions
   return entry && parseObject(entry.value)?.['output'];
 }
 
-/** The state of a job, as `listJobs` returns it. */
-export interface JobStatus extends Omit<JobRecord, 'shifted' | 'rules' | 'owed' | 'leftOut' | 'pausedAt'> {
+/** A valid record, and the revision at which it was last changed. */
+interface StoredJob {
   readonly name: string;
-  /** The next scheduled time. It is undefined if there is none or if the job is paused. */
-  readonly next?: Millis | undefined;
-  readonly isRunning: boolean;
-  /** True if `next` is more than a minute ago, because no host begins that run or the previous run has not ended. */
-  readonly isOverdue?: boolean | undefined;
+  readonly record: JobRecord;
+  readonly revision: number;
 }
 
-/**
- * Lists all jobs in the store, sorted by name. This includes jobs that no host schedules any more, until they are
- * removed.
- * @throws the errors of the store
- */
-export async function listJobs(
-  store: Pick<JobStore, 'txn'>,
-  given: JobStoreOptions & { readonly now?: Millis | undefined } = {},
-): Promise<readonly JobStatus[]> {
-  checkValue('listJobs', 'store', store, storeCheck);
-  // oxlint-disable-next-line no-restricted-globals -- the default of a public function
-  const { now = Date.now(), ...options } = checkOptions('listJobs', given, checksWithNow);
-  const entries = await readEntries(store, { prefix: statePrefix }, options);
-  const held = new Set(
-    entries.flatMap(({ key }) => (key.startsWith(heldPrefix) ? [key.slice(heldPrefix.length)] : [])),
-  );
-  return entries.flatMap(({ key, value }) => {
-    const name = key.slice(recordKey('').length);
-    const record = key.startsWith(recordKey('')) ? parseJobRecord(value) : undefined;
-    if (record === undefined) return [];
-    // Drop the fields that are only internal bookkeeping.
-    const { shifted: _shifted, rules: _rules, owed: _owed, leftOut: _leftOut, pausedAt: _pausedAt, ...fields } = record;
-    const next = nextOf(record);
-    const isOverdue = next !== undefined && next < now - overdueMs;
-    return [{ ...fields, through: throughOf(record), name, next, isRunning: held.has(name), isOverdue }];
+function jobsIn(entries: readonly JobStoreEntry[]): readonly StoredJob[] {
+  return entries.flatMap(({ key, value, revision }) => {
+    const record = key.startsWith(recordPrefix) ? parseJobRecord(value) : undefined;
+    return record === undefined ? [] : [{ name: key.slice(recordPrefix.length), record, revision }];
   });
 }
 
-/** Returns the job's next scheduled time, which may be in the past. Undefined if there is none or the job is paused. */
-function nextOf(record: JobRecord): Millis | undefined {
-  return record.paused === true
-    ? undefined
-    : nextTime(JSON.stringify([record.cron, record.timeZone, throughOf(record)]));
+/** Reads the records of all jobs, sorted by name. */
+export async function readJobs(store: Reader, options: JobStoreOptions): Promise<readonly StoredJob[]> {
+  return jobsIn(await readEntries(store, { prefix: recordPrefix }, options));
 }
 
-/**
- * Calculates a job's next time. The result is cached, because every scrape of the metrics lists all jobs, and few of
- * them have run since the previous scrape.
- */
-const nextTime = memo(nextTimesMax, (key: string): Millis | undefined => {
-  const [cron, timeZone, through] = JSON.parse(key) as [string, string, Millis];
-  return storedSchedule({ cron, timeZone }).next(through);
-});
-
-/**
- * Lists the most recent runs of a job, the newest first. The store keeps at most 100.
- * @throws GrpError JOB_NOT_FOUND, and the errors of the store
- */
-export async function listRuns(
-  store: Pick<JobStore, 'txn'>,
-  name: string,
-  given?: JobStoreOptions,
-): Promise<readonly JobRun[]> {
-  checkValue('listRuns', 'store', store, storeCheck);
-  checkName(name);
-  const options = checkOptions('listRuns', given, waitChecks);
-  const runs = await readEntries(store, { prefix: `${root}runs/${name}/` }, options);
-  if (runs.length === 0 && (await readEntries(store, recordKey(name), options)).length === 0) {
-    throw jobError('JOB_NOT_FOUND', { context: { name } });
-  }
-  return runs.map(({ value }) => JSON.parse(value) as JobRun).toSorted((a, b) => b.number - a.number);
+/** Like `readJobs`, but also tells which jobs a host is running. */
+export async function readJobsWithHolds(store: Reader, options: JobStoreOptions) {
+  const entries = await readEntries(store, { prefix: statePrefix }, options);
+  const keys = new Set(entries.map(({ key }) => key));
+  return jobsIn(entries).map(({ name, record }) => ({ name, record, isHeld: keys.has(heldKey(name)) }));
 }
 
-/**
- * Controls a job on all hosts. The actions are:
- * - `run`: request one extra run, which begins as soon as possible.
- * - `pause`: begin no scheduled runs or retries until `resume`.
- * - `remove`: delete the job and its history. A host that still schedules the job creates it again.
- * @throws GrpError JOB_NOT_FOUND, JOB_BUSY, and the errors of the store
- */
-export async function changeJob(
-  store: JobStore,
-  name: string,
-  action: 'run' | 'pause' | 'resume' | 'remove',
-  given: JobStoreOptions & { readonly now?: Millis | undefined } = {},
-): Promise<void> {
-  checkValue('changeJob', 'store', store, storeCheck);
-  checkName(name);
-  checkValue('changeJob', 'action', action, is.oneOf('run', 'pause', 'resume', 'remove'));
-  // oxlint-disable-next-line no-restricted-globals -- the default of a public function
-  const { now = Date.now(), ...options } = checkOptions('changeJob', given, checksWithNow);
-  for (let tries = 0; tries < changeTriesMax; tries++) {
-    const { record } = await readJob(store, name, options);
-    if (record?.value === undefined) throw jobError('JOB_NOT_FOUND', { context: { name } });
-    const { value: old, revision } = record;
-    const steps: JobStoreOperation[] =
-      action === 'remove'
-        ? removeOperations(name)
-        : [{ put: recordKey(name), value: JSON.stringify(applyAction(old, action, now)) }];
-    if ((await store.txn({ if: [{ key: recordKey(name), revision }], do: steps }, options)).succeeded) return;
-  }
-  throw jobError('JOB_BUSY', { context: { name } });
+/** Reads a job's history, in no particular order. Returns undefined if the job has neither a history nor a record. */
+export async function readRuns(store: Reader, name: string, options: JobStoreOptions) {
+  const runs = await readEntries(store, { prefix: runPrefix(name) }, options);
+  if (runs.length === 0 && (await readEntries(store, recordKey(name), options)).length === 0) return undefined;
+  return runs.map(({ value }) => JSON.parse(value) as JobRun);
 }
 
-/** Deletes a job's record and its history. */
-const removeOperations = (name: string): JobStoreOperation[] => [
-  { delete: recordKey(name) },
-  ...Array.from({ length: runsMax }, (_, index) => ({ delete: runKey(name, index) })),
-];
-
-/** Returns the record after an action of `changeJob`. `asked` is the time of a pending request for an extra run. */
-function applyAction(old: JobRecord, action: 'run' | 'pause' | 'resume', now: Millis): JobRecord {
-  if (action === 'run') return { ...old, asked: now };
-  if (action === 'pause') return old.paused === true ? old : { ...old, paused: true, pausedAt: now };
-  if (old.paused !== true) return old;
-
-  // Move the watermark past the pause, so that the runs that became due during it are not made up. `withOwed` remembers
-  // the runs that were already due before the pause, which a job with `missed: 'all'` still performs.
-  const resumed = now > old.through ? { ...withOwed(old, storedSchedule(old), now), through: now } : old;
-  return { ...resumed, paused: undefined, pausedAt: undefined };
+/** Returns a transaction that replaces a job's record, provided that it is still at `revision`. */
+export function replacement(name: string, revision: number, record: JobRecord) {
+  return { if: [isAt(recordKey(name), revision)], do: [{ put: recordKey(name), value: JSON.stringify(record) }] };
 }
 
-/** How long a job must be overdue before `removeForgotten` may remove it. */
-const forgottenMs = 30 * 864e5;
-
-/**
- * Removes the jobs that apparently no program schedules any more: those that are more than 30 days overdue and have
- * missed at least two runs. Paused jobs and jobs with an unfinished run are kept.
- * @throws the errors of the store
- */
-export async function removeForgotten(store: JobStore, now: Millis, options: JobStoreOptions = {}): Promise<void> {
-  for (const { key, value, revision } of await readEntries(store, { prefix: recordKey('') }, options)) {
-    const record = parseJobRecord(value);
-    if (record === undefined || !isForgotten(record, now)) continue;
-    // A host may have started the job again since the record was read, so remove it only if it is unchanged.
-    const name = key.slice(recordKey('').length);
-    const conditions = [
-      { key, revision },
-      { key: heldKey(name), exists: false },
-    ];
-    await store.txn({ if: conditions, do: removeOperations(name) }, options);
-  }
-}
-
-function isForgotten(record: JobRecord, now: Millis): boolean {
-  const next = nextOf(record);
-  if (isOpen(record.run) || next === undefined || next >= now - forgottenMs) return false;
-  // One missed run is not enough, because a job that is rarely due, such as a yearly one, may still be in use.
-  return (storedSchedule(record).next(next) ?? Infinity) < now;
+/** Returns a transaction that deletes a job's record and its history, if the record is still at `revision`. */
+export function removal(name: string, revision: number, { unlessHeld = false } = {}) {
+  const runKeys = Array.from({ length: runsMax }, (_, number) => runKey(name, number));
+  return {
+    if: [isAt(recordKey(name), revision), ...(unlessHeld ? [isAt(heldKey(name), 0)] : [])],
+    do: [recordKey(name), ...runKeys].map((key) => ({ delete: key })),
+  };
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { JobStore, JobStoreEntry, JobStoreOperation } from '../src/index.ts';
-import { removeForgotten } from '../src/records.ts';
+import { removeForgotten } from '../src/admin.ts';
 
 test('a job is removed a month after its first missed run, but not before it has missed another one', async () => {
   const through = Date.UTC(2027, 0, 1);
