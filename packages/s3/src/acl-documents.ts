@@ -1,6 +1,7 @@
 // Converts between S3's XML documents for access control lists (ACLs) and the predefined, "canned" ACLs, which are the
 // only ones that this server stores. Buckets and objects use the same documents.
-import { aclInForce, type Bucket } from './access.ts';
+import { aclInForce } from './permissions.ts';
+import type { Bucket } from './records.ts';
 import type { CannedAcl } from './attributes.ts';
 import { parseAcl, onlyCanned } from './authorization.ts';
 import type { Call } from './calls.ts';

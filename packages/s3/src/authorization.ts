@@ -1,7 +1,8 @@
 // The permission checks with which the S3 operations begin, and the parser for the header `x-amz-acl`. The rules
-// themselves are in access.ts. This file applies them to a request, and turns a refusal into an S3 error.
+// themselves are in permissions.ts. This file applies them to a request, and turns a refusal into an S3 error.
 import type { Right } from '@grp/core';
-import { mayRead, hasRight, type Bucket } from './access.ts';
+import { mayRead, hasRight } from './permissions.ts';
+import type { Bucket } from './records.ts';
 import { cannedAcls, type CannedAcl } from './attributes.ts';
 import { header, type Call, type S3 } from './calls.ts';
 import { S3Error } from './errors.ts';

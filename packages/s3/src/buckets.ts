@@ -11,13 +11,15 @@
 // bucket's `versioning` is undefined if versioning has never been enabled.
 import { GrpError } from '@grp/core';
 import { defined } from '@grp/core/internal';
-import { bucketNameRule, eraseOrphanedUploads, isBucketName, hasRight, orConflict, type Bucket } from './access.ts';
+import { bucketNameRule, eraseOrphanedUploads, isBucketName } from './access.ts';
+import { hasRight } from './permissions.ts';
+import type { Bucket } from './records.ts';
 import { parseInfo, type CannedAcl } from './attributes.ts';
 import { allowedAcl, parseAcl, bucketFor } from './authorization.ts';
 import { header, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
 import { browse, parseEncoding, lastOf, listedTime } from './paging.ts';
 import { writeTo } from './destination.ts';
-import { isConflict, S3Error } from './errors.ts';
+import { isConflict, orConflict, S3Error } from './errors.ts';
 import { etagOf, versionIdOf } from './object-info.ts';
 import { aclAsked, aclDocument } from './acl-documents.ts';
 import { readContent, readDocument } from './documents.ts';

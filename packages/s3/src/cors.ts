@@ -3,7 +3,7 @@
 // browser, before it checks the signature. The rules only instruct the browser, and grant no rights to the bucket.
 import type { IncomingHttpHeaders } from 'node:http';
 import { defined } from '@grp/core/internal';
-import type { Bucket, CorsRule } from './access.ts';
+import type { Bucket, CorsRule } from './records.ts';
 import { bucketFor } from './authorization.ts';
 import type { S3Response, Call, S3 } from './calls.ts';
 import { S3Error } from './errors.ts';

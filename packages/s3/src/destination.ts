@@ -2,7 +2,7 @@
 // come from a lagging replica or because the upload takes hours. Meanwhile, the bucket may have been deleted, or its
 // versioning enabled, and a write under the old settings could destroy versions that must be kept. So each write tells
 // the store which settings it assumes, and the store rejects it if they no longer hold.
-import { findBucket, type Bucket } from './access.ts';
+import { findBucket, type Bucket } from './records.ts';
 import { bucketFor } from './authorization.ts';
 import type { Call, S3 } from './calls.ts';
 import { isConflict, S3Error } from './errors.ts';

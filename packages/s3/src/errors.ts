@@ -113,3 +113,13 @@ export function s3ErrorOf(cause: unknown): S3Error {
 export function isConflict(cause: unknown): boolean {
   return cause instanceof GrpError && cause.kind === 'conflict';
 }
+
+/** Returns the result of a conditional write, or undefined if its condition did not hold. */
+export async function orConflict<Result>(change: Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await change;
+  } catch (cause) {
+    if (isConflict(cause)) return undefined;
+    throw cause;
+  }
+}

@@ -1,7 +1,7 @@
 // Deletes abandoned multipart uploads, whose parts would otherwise occupy space forever. Every `S3Server` runs a sweep
 // when it starts to listen, and then once an hour.
 import type { Millis } from '@grp/core';
-import { uploadPrefix } from './access.ts';
+import { uploadPrefix } from './records.ts';
 import type { S3 } from './calls.ts';
 import { filesWith, type StoredVersion } from './ports.ts';
 

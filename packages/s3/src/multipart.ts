@@ -14,7 +14,7 @@
 // are its S3 metadata, encoded as a string. `parseInfo` decodes them into an `ObjectInfo`.
 import { createHash, randomBytes } from 'node:crypto';
 import { defined, wholeSeconds } from '@grp/core/internal';
-import { uploadPrefix, type Bucket } from './access.ts';
+import { uploadPrefix, type Bucket } from './records.ts';
 import {
   encodeAttributes,
   checksumTypes,

@@ -5,7 +5,7 @@
 // the request over.
 import { GrpError } from '@grp/core';
 import { defined } from '@grp/core/internal';
-import type { Bucket } from './access.ts';
+import type { Bucket } from './records.ts';
 import { parseInfo } from './attributes.ts';
 import { nameOf, type S3Response, type Call, type S3 } from './calls.ts';
 import { S3Error } from './errors.ts';

@@ -12,7 +12,7 @@
 import { Readable } from 'node:stream';
 import { GrpError } from '@grp/core';
 import { defined } from '@grp/core/internal';
-import type { Bucket } from './access.ts';
+import type { Bucket } from './records.ts';
 import { encodeAttributes, type ObjectInfo } from './attributes.ts';
 import { nameOf, type Call, type S3 } from './calls.ts';
 import { changeIf } from './conditions.ts';

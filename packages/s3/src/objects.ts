@@ -8,7 +8,7 @@
 // `payload`. The attributes are a string, which `parseInfo` decodes into an `ObjectInfo`.
 import { GrpError } from '@grp/core';
 import { defined } from '@grp/core/internal';
-import type { Bucket } from './access.ts';
+import type { Bucket } from './records.ts';
 import { aclAsked, aclDocument } from './acl-documents.ts';
 import { encodeAttributes, parseInfo, type ObjectChecksum, type ObjectInfo } from './attributes.ts';
 import { allowedAcl, parseAcl, bucketFor, requireBucket, checkListable, checkReadable } from './authorization.ts';

@@ -2,7 +2,7 @@
 // an earlier version.
 import { randomBytes } from 'node:crypto';
 import { defined, checkValue, is } from '@grp/core/internal';
-import { bucketPrefix } from './access.ts';
+import { bucketPrefix } from './records.ts';
 import { encodeAttributes, parseInfo, parseAttributes } from './attributes.ts';
 import { isVersion } from './checks.ts';
 import { etagOf } from './object-info.ts';

@@ -50,7 +50,8 @@ import {
   secret,
   type OptionChecks,
 } from '@grp/core/internal';
-import { Access, type AccessKey } from './access.ts';
+import { Access } from './access.ts';
+import type { AccessKey } from './records.ts';
 import { checkKey, type S3Response, type Call, type S3 } from './calls.ts';
 import { isClock, isStore } from './checks.ts';
 import { corsHeaders } from './cors.ts';

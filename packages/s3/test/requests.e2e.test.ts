@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { silentLogger, systemClock } from '@grp/core';
-import type { Bucket } from '../src/access.ts';
+import type { Bucket } from '../src/records.ts';
 import { checksumAlgorithms, createChecksum, type ChecksumAlgorithm } from '../src/checksums.ts';
 import { S3Error } from '../src/errors.ts';
 import type { ObjectStore } from '../src/ports.ts';
