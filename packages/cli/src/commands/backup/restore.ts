@@ -9,7 +9,7 @@ import { loadOfflineRestore, type RestoredFiles } from '@grp/dfs-server/internal
 import { listGroups } from '@grp/host/internal/raft';
 import { restoreGroups } from '@grp/host/internal/recovery';
 import { checkBackup, roleDefinitions } from '@grp/node/internal';
-import { checkStoreBackup } from '../dfs/backup.ts';
+import { checkStoreBackup } from '../dfs/read-backup.ts';
 import type { GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
 import { transfer } from '../../frame/transfer.ts';

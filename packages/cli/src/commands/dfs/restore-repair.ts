@@ -4,7 +4,7 @@
 // node which of those are unreadable, and uploads the content from the backup as a new replica for each of them.
 import { groupBy } from '@grp/core/internal';
 import { Discarded, type RestoreLookup, type SavedVersion } from '@grp/dfs/internal';
-import { computeSha256 } from './backup.ts';
+import { computeSha256 } from './read-backup.ts';
 import { findUnreadable, someAtOnce, storeReplicas, type Target } from './restore-target.ts';
 
 /** A version in the store. */

@@ -1,5 +1,6 @@
-// The user-facing side of `grp dfs restore`. It runs the restore (restore.ts) or the check of a backup (backup.ts) with
-// a progress bar, sets the exit code, and turns the result into a report that says what to do about each problem.
+// The user-facing side of `grp dfs restore`. It runs the restore (restore.ts) or the check of a backup
+// (read-backup.ts) with a progress bar, sets the exit code, and turns the result into a report that says what to do
+// about each problem.
 import { dirname } from 'node:path';
 import { sanitizeText } from '@grp/core';
 import { plural } from '@grp/core/internal';
@@ -11,7 +12,7 @@ import { invocation } from '../../frame/errors.ts';
 import { document } from '../../frame/output.ts';
 import { transfer } from '../../frame/transfer.ts';
 import { whileRestoring, type RestoreState } from '../backup/restore-mark.ts';
-import { checkStoreBackup } from './backup.ts';
+import { checkStoreBackup } from './read-backup.ts';
 import { restoreStore, type StoreRestoreOptions } from './restore.ts';
 import { bucketPrefix, isWhole, keyPrefix, mayHideBuckets } from './restore-choice.ts';
 

@@ -46,7 +46,7 @@ import {
   writeQuorumOf,
 } from '@grp/dfs/internal';
 import type { NodeClient } from '../../client/http-client.ts';
-import { counted, openStoreBackup, computeSha256, unlessDiscarded } from './backup.ts';
+import { counted, openStoreBackup, computeSha256, unlessDiscarded } from './read-backup.ts';
 import { fetchFile } from './files.ts';
 import {
   claim,
