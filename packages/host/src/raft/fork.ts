@@ -1,5 +1,5 @@
 // Turns a copy of a cluster's directories into a separate cluster, for example for staging (`grp raft fork`). The
-// original keeps running. recovery.ts explains lineages, and survivor.ts explains content and store records.
+// original keeps running. recovery.ts explains lineages, and offline-role.ts explains content.
 //
 // Modules are loaded before `openDataDirAsOwner`, because that call may switch to a user who cannot read them.
 import { systemClock, systemRandom } from '@grp/core';
@@ -11,7 +11,6 @@ import { forgetPeers } from '../data/peers-file.ts';
 import { recoveryError } from './backup.ts';
 import { groupFolder, lineageOfFork, saveLabelOfFork } from './identity.ts';
 import { noServer, refuseFolderOfProgram, type RecoveredRoles } from './recovery.ts';
-import { survivorSteps } from './survivor.ts';
 
 /** The options of `forkGroups`. */
 export interface ForkOptions {
@@ -120,27 +119,26 @@ async function forkWithOthers(group: string, lineage: string): Promise<GroupFork
 /** Forks the only copy, whose server becomes the group's only voter. */
 async function forkAlone(group: string, lineage: string, roles: RecoveredRoles): Promise<GroupFork> {
   const { continueAlone, inspectRemains, randomDigits } = await import('@grp/raft/internal/node');
-  const steps = await survivorSteps(roles, group, randomDigits());
+  const { OfflineRole } = await import('./offline-role.ts');
+  const role = await OfflineRole.load(roles, group, randomDigits());
   return {
     group,
     async check(folder, identity, dataDir) {
       const { remains } = await inspectRemains(folder, identity);
+      if (remains.lost === undefined) return;
       // A log that has lost entries must be replaced by a snapshot, which only the role's state machine can write.
-      if (remains.lost !== undefined && steps.state === undefined) {
-        throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
-      }
-      // The content is preserved only if the log has lost entries.
-      await steps.keepContent(dataDir, steps.factsOf(remains, dataDir).lost?.contentKeptIn);
+      if (role.state === undefined) throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
+      await role.keepContent(dataDir);
     },
     async perform(folder, identity, dataDir) {
       let lackedFiles: readonly string[] = [];
       const prepare = async (): Promise<readonly Uint8Array[]> => {
-        lackedFiles = (await steps.state?.lackedFiles?.(dataDir.folder)) ?? [];
-        return steps.lastCommands();
+        lackedFiles = (await role.state?.lackedFiles?.(dataDir.folder)) ?? [];
+        return role.lastCommands();
       };
       // If the role is known, a snapshot replaces the entries, and with them the original cluster's addresses.
-      const survivor = await steps.survivor(folder, dataDir);
-      await continueAlone(folder, { ...survivor, identity, lineage, replacesGroup: false, prepare });
+      const replay = await role.replayOptions(folder, dataDir);
+      await continueAlone(folder, { ...replay, identity, lineage, replacesGroup: false, prepare });
       return lackedFiles;
     },
   };
