@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, mkdtempSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Address } from '@grp/core';
@@ -8,7 +8,9 @@ import { describe, expect, test } from 'vitest';
 import { advertisedPort } from '../src/network/ports.ts';
 import type { DataDir } from '../src/data/data-dir.ts';
 import type { ResolvedOptions } from '../src/options/options.ts';
-import { checkBind, namedPeers, openAddressKeeper, warnOfAdvertised, warnOfBind } from '../src/network/own-address.ts';
+import { namedPeers } from '../src/network/named-peers.ts';
+import { openAddressKeeper } from '../src/network/own-address.ts';
+import { checkBind, warnOfAdvertised, warnOfBind } from '../src/network/reachability.ts';
 
 const names: Readonly<Record<string, string>> = { far: '192.0.2.1', six: '[2001:db8::1]', near: '127.0.1.1' };
 
@@ -88,6 +90,22 @@ test.each([false, true])('the address is stored once the node works with others 
   expect(clock.pendingCount).toBe(0);
   await keeper?.close();
   expect(stored()).toEqual({ schema: 'grp.node.address/1', host: '10.0.0.5' });
+});
+
+test.each([
+  ['{"schema":"grp.node.address/1","host":"10.0.0.5"}', 0],
+  ['{"schema":"grp.node.address/1","host":"10.0.0.6"}', 1],
+  ['damaged', 1],
+])('the address file %s stays as it is until another address has proved to work', async (text, timers) => {
+  const folder = mkdtempSync(join(tmpdir(), 'grp-address-'));
+  const dataDir = { folder, file: (name: string) => join(folder, name) } as DataDir;
+  writeFileSync(dataDir.file('address.json'), text);
+  const clock = new ManualClock();
+  const keeper = await openAddressKeeper(dataDir, '10.0.0.5', { clock, logger: recordingLogger() });
+  keeper?.watch(() => false);
+  expect(clock.pendingCount).toBe(timers);
+  await keeper?.close();
+  expect([clock.pendingCount, readFileSync(dataDir.file('address.json'), 'utf8')]).toEqual([0, text]);
 });
 
 test.each([

@@ -9,10 +9,12 @@ import { appPair, renewedPair, serverPair, teamCa } from '@grp/testkit/team-cert
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
 import { ClientPorts } from '../src/clients/client-ports.ts';
+import { plainPolicy } from '../src/clients/plain-policy.ts';
 import { Refusals } from '../src/clients/refusals.ts';
 import { checkRenewal, readTls, type TlsFiles } from '../src/clients/tls-files.ts';
 import { defineRole } from '../src/roles/define-role.ts';
 import type { HostOptions } from '../src/host.ts';
+import type { ResolvedOptions } from '../src/options/options.ts';
 import { resolveOptions } from '../src/options/resolve-options.ts';
 
 type Contents = Readonly<Partial<Record<'tlsCert' | 'tlsKey' | 'tlsClientCa', string | Buffer>>>;
@@ -105,10 +107,12 @@ test('other hosts may reach the HTTP API with client certificates and no token',
 test('a node warns if allow leaves a port for clients open to other hosts', async () => {
   const [allow, bind, logger] = [['10.0.0.0/8'], '0.0.0.0:0', recordingLogger()];
   const keys = [new Uint8Array(32)];
-  expect((await openClients({ allow, bind, keys, logger })).warning()?.reason).toMatch(/\(own\): add --allow-clients/);
+  expect((await openClients({ allow, bind, keys, logger })).allowWarning()?.reason).toMatch(
+    /\(own\): add --allow-clients/,
+  );
   expect(logger.events()).toContain('node.open-clients');
   for (const given of [{ allow }, { bind }, { allow, bind, allowClients: allow }]) {
-    expect((await openClients({ ...given, keys })).warning()).toBeUndefined();
+    expect((await openClients({ ...given, keys })).allowWarning()).toBeUndefined();
   }
   await expect(openClients({ allowClients: ['10.0.0.0/33'] })).rejects.toMatchObject({ code: 'NETWORK_CIDR_INVALID' });
 });
@@ -135,4 +139,37 @@ test('all refusals are counted, and the log has each client once a minute and 20
   refuse('10.0.0.1');
   expect(logger.lines.at(-1)).toMatchObject({ event: 'client.refused', address: '10.0.0.1', unlogged: 31 });
   expect(refusals.samples()).toEqual([[{ port: 'http', reason: 'wrong-token' }, 101]]);
+});
+
+test.each([
+  { has: [], schemes: ['http', 'http'], plain: [true, true] },
+  { has: ['cert'], schemes: ['https', 'https'], plain: [false, false] },
+  { has: ['key'], schemes: ['http', 'https'], plain: [true, false] },
+  { has: ['key', 'insecure'], schemes: ['http', 'http'], plain: [true, true] },
+  { has: ['key', 'proxy'], schemes: ['http', 'http'], plain: [true, false] },
+  { has: ['key', 'cert', 'insecure'], schemes: ['https', 'https'], plain: [true, false] },
+  { has: ['key', 'cert', 'ca'], schemes: ['https', 'https'], plain: [true, false] },
+])('with $has, clients on this host and on others use $schemes', async ({ has, schemes, plain }) => {
+  const clients = await openClients({
+    ...(has.includes('cert') && (await saved({}))),
+    ...(!has.includes('ca') && { tlsClientCa: undefined }),
+    ...(has.includes('key') && { keys: [new Uint8Array(32)] }),
+    insecure: has.includes('insecure'),
+  });
+  const listener = clients.listener('own', { isBehindProxy: has.includes('proxy') });
+  const hosts = ['127.0.0.1', '10.0.0.5'];
+  expect(hosts.map((host) => listener.schemeAt(host))).toEqual(schemes);
+  expect(listener.isSecure).toBe(schemes.includes('https'));
+  expect(hosts.map((host) => clients.acceptsPlain(host))).toEqual(plain);
+});
+
+test.each([
+  [{ keyring: {} }, { servesProbes: true }, 'loopback', 'anywhere'],
+  [{ keyring: {} }, {}, 'loopback', 'nowhere'],
+  [{ keyring: {}, tls: { ca: teamCa } }, { servesProbes: true }, 'nowhere', 'loopback'],
+  [{ keyring: {}, tls: { ca: teamCa } }, {}, 'nowhere', 'nowhere'],
+  [{ keyring: {}, tls: { ca: teamCa } }, { asksCertificate: false }, 'loopback', 'nowhere'],
+  [{ tls: {} }, { servesProbes: true }, 'nowhere', 'nowhere'],
+])('who may send requests and health probes without TLS (%#)', (secrets, how, requests, probes) => {
+  expect(plainPolicy(secrets as unknown as ResolvedOptions, how)).toEqual({ requests, probes });
 });

@@ -1,23 +1,14 @@
 // Applies one access policy to all ports on which a node serves clients, such as the HTTP API and S3.
 //
-// `ClientPorts` holds what these ports share: the allowed networks (`allowClients`), the certificates, the tokens, and the
-// counts of refused clients. Roles see it as `context.clients`. A port is protected in one of two ways:
+// `ClientPorts` holds what these ports share: the allowed networks (`allowClients`), the certificates, the tokens, and
+// the counts of refused clients. Roles see it as `context.clients`. A port is protected in one of two ways:
 // - Normally, the role calls `listener`. The resulting `OpenPort` checks the client's address and performs the TLS
 //   handshake. The role checks tokens itself, because each protocol sends them differently.
 // - Some ports are opened in other ways, such as the tracker's. `ClientPorts` watches all connections that the
 //   process accepts, and closes any that reach such a port from a network that is not allowed. It adds no TLS there.
 //
-// Connections from loopback addresses pass the network check on every port.
-//
-// Whether a client must use TLS depends on the node's secrets:
-//
-//   node has                      from loopback    from other hosts
-//   no key, no `tlsCert`          plain            plain (needs `insecure`)
-//   `tlsCert` only                TLS              TLS
-//   a key                         either           TLS (either with `insecure`, unless it also has `tlsCert`)
-//   `tlsClientCa`                 TLS              TLS
-//
-// On a node with a key, the HTTP API makes an exception for health probes (see `servesProbes`).
+// Connections from loopback addresses pass the network check on every port. plain-policy.ts decides which clients
+// may do without TLS.
 import { X509Certificate } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { isIP, type Socket } from 'node:net';
@@ -33,13 +24,17 @@ import { isForClients } from '../network/ports.ts';
 import { needsKeyOrToken, requireProtectedPort } from '../network/protection.ts';
 import { DerivedCertificates } from './derived-certificates.ts';
 import { OpenPort } from './open-port.ts';
+import { isFrom, plainPolicy } from './plain-policy.ts';
 import { PortTls } from './port-tls.ts';
+import { uncertifiedAddressWarning, uncoveredPortsWarning } from './port-warnings.ts';
 import { Refusals } from './refusals.ts';
 import type { TlsFiles } from './tls-files.ts';
 import { Tokens } from './tokens.ts';
 
 /** The diagnostics channel on which Node.js publishes every connection that any server in the process accepts. */
 const acceptChannel = 'net.server.socket';
+/** The options that apply to a port whose role performs the TLS handshake itself, with `secureContext`. */
+const roleHandlesTls: ListenerOptions = { asksCertificate: false };
 
 /** The client-facing ports of one node, and the policy that they share. */
 export class ClientPorts implements Clients {
@@ -53,31 +48,30 @@ export class ClientPorts implements Clients {
   readonly #report: Report;
   /** The host at which other nodes reach this one. Undefined if the node has no port for them. */
   readonly #advertised: string | undefined;
-  readonly #open = new Map<OpenPort, ListenerOptions>();
-  /** Undefined without a cluster key. */
+  readonly #openPorts = new Map<OpenPort, ListenerOptions>();
+  /** The certificates that are derived from the cluster keys. Undefined without a key. */
   readonly #derived: DerivedCertificates | undefined;
   readonly #authorityListeners = new Set<() => void>();
   readonly #keyHolders = new WeakSet<Socket>();
-  /** The plain connections that were accepted only because they may be health probes. */
-  readonly #probes = new WeakSet<Socket>();
+  readonly #probeOnlySockets = new WeakSet<Socket>();
   /** The certificates for `secureContext`. They are computed on first use after each change. */
-  #forOtherPorts: PortTls | undefined;
+  #tlsForRoles: PortTls | undefined;
   /** The host on which each client port listens, by the name of the port. */
-  readonly #hosts = new Map<string, string>();
+  readonly #listeningHosts = new Map<string, string>();
   #tls: TlsFiles | undefined;
   /** The first of this node's DNS names that its certificate covers, if any. */
-  name: string | undefined;
+  certifiedName: string | undefined;
 
   constructor(
     options: ResolvedOptions,
     clock: Clock,
-    numbers: () => Readonly<Record<string, number>>,
+    portNumbers: () => Readonly<Record<string, number>>,
     advertised?: string,
   ) {
     const { given, keyring, logger } = options;
     this.#options = options;
     this.#clock = clock;
-    this.#portNumbers = numbers;
+    this.#portNumbers = portNumbers;
     this.#advertised = advertised;
     this.#report = reporterOf({ onError: given.onError, logger });
     this.#allowed = allowList(given.allowClients);
@@ -94,36 +88,31 @@ export class ClientPorts implements Clients {
 
   listener(name: string, how: ListenerOptions = {}): NodeListener {
     const refused = (address: string | undefined, reason: RefusalReason, detail?: string): void =>
-      this.#refusals.note({ port: name, address: plainAddress(address), reason, detail });
-    const derived = how.isBehindProxy === true ? undefined : this.#derived;
-    const isSecure = this.#tls !== undefined || (derived !== undefined && !this.#options.isInsecure);
+      this.#refusals.note({ port: name, address: unmappedAddress(address), reason, detail });
+    const plain = plainPolicy(this.#options, how);
+    const derived = this.#derivedFor(how);
     return {
-      isSecure,
+      isSecure: plain.requests !== 'anywhere',
       tokens: this.tokens,
       refused,
-      schemeAt: (host) => (this.#tls !== undefined || (isSecure && !isLoopback(host)) ? 'https' : 'http'),
+      schemeAt: (host) => (this.#tls === undefined && isFrom(plain.requests, host) ? 'http' : 'https'),
       isKeyHolder: (socket) => this.#keyHolders.has(socket),
-      isOnlyForProbes: (socket) => this.#probes.has(socket),
+      isOnlyForProbes: (socket) => this.#probeOnlySockets.has(socket),
       listen: async (at, service) => {
         if (how.isBehindProxy !== true) await requireProtectedPort(this.#options, { name, at, isForClients: true });
         derived?.addHosts([...(how.names ?? []), ...(isWildcard(at.host) ? [] : [at.host])]);
         await derived?.load();
 
-        // A client without TLS would get around the client CA, even if it is only a proxy on this machine.
-        const hasClientCa = this.#tlsFor(how)?.clientCa !== undefined;
-        const servesPlain = (address: string): boolean => !hasClientCa && this.acceptsPlain(address);
-        const servesProbes = (address: string): boolean =>
-          how.servesProbes === true && (!hasClientCa || isLoopback(address));
         const accept = (socket: Socket): void => {
-          const isPlain = derived !== undefined && !(socket instanceof TLSSocket);
-          if (isPlain && !servesPlain(socket.remoteAddress ?? '')) this.#probes.add(socket);
+          const isFullyServed = socket instanceof TLSSocket || isFrom(plain.requests, socket.remoteAddress ?? '');
+          if (!isFullyServed) this.#probeOnlySockets.add(socket);
           return service.accept(socket);
         };
         const port = new OpenPort(
           { accept, protocols: service.protocols, connectionsMax: service.connectionsMax },
           {
             tls: this.#tlsFor(how),
-            acceptsPlain: (address) => derived !== undefined && (servesPlain(address) || servesProbes(address)),
+            acceptsPlain: (address) => isFrom(plain.requests, address) || isFrom(plain.probes, address),
             onKeyHolder: (socket) => this.#keyHolders.add(socket),
             clock: this.#clock,
             refused,
@@ -131,7 +120,7 @@ export class ClientPorts implements Clients {
             admits: (socket) => this.#admitOrClose(name, socket),
           },
         );
-        this.#open.set(port, how);
+        this.#openPorts.set(port, how);
         await port.listen(at);
         this.#noteListening(name, at.host);
         return port;
@@ -140,13 +129,12 @@ export class ClientPorts implements Clients {
   }
 
   acceptsPlain(host: string): boolean {
-    if (this.#derived === undefined) return this.#tls === undefined;
-    return isLoopback(host) || (this.#options.isInsecure && this.#tls === undefined);
+    return isFrom(plainPolicy(this.#options, roleHandlesTls).requests, host);
   }
 
   secureContext(servername?: string): SecureContext | undefined {
-    this.#forOtherPorts ??= this.#tlsFor({ asksCertificate: false });
-    return this.#forOtherPorts?.contextFor(servername);
+    this.#tlsForRoles ??= this.#tlsFor(roleHandlesTls);
+    return this.#tlsForRoles?.contextFor(servername);
   }
 
   authorities(): readonly ClusterAuthority[] {
@@ -173,14 +161,14 @@ export class ClientPorts implements Clients {
   setTls(tls: TlsFiles): void {
     this.#tls = tls;
     const certificate = new X509Certificate(tls.cert);
-    this.name = this.#options.names.find((name) => certificate.checkHost(name) !== undefined);
+    this.certifiedName = this.#options.names.find((name) => certificate.checkHost(name) !== undefined);
     this.#renewPorts();
   }
 
   named(address: string | null): string | null {
-    if (this.name === undefined || address === null) return address;
+    if (this.certifiedName === undefined || address === null) return address;
     const at = tryParseAddress(address);
-    return at === undefined || isIP(at.host) === 0 ? address : formatAddress(this.name, at.port);
+    return at === undefined || isIP(at.host) === 0 ? address : formatAddress(this.certifiedName, at.port);
   }
 
   /** Prepares the client ports that are not opened through `listener`: their certificates, and `allowClients`. */
@@ -193,7 +181,7 @@ export class ClientPorts implements Clients {
   noteOpened(): void {
     const { ports, hostOf } = this.#options;
     for (const [name, port] of ports) {
-      if (isForClients(port) && !this.#hosts.has(name)) this.#noteListening(name, hostOf(name));
+      if (isForClients(port) && !this.#listeningHosts.has(name)) this.#noteListening(name, hostOf(name));
     }
   }
 
@@ -201,47 +189,20 @@ export class ClientPorts implements Clients {
   async stop(): Promise<void> {
     unsubscribe(acceptChannel, this.#onAccepted);
     this.#derived?.stop();
-    for (const port of this.#open.keys()) port.abort();
-    await Promise.all(Array.from(this.#open.keys(), (port) => port.close()));
+    for (const port of this.#openPorts.keys()) port.abort();
+    await Promise.all(Array.from(this.#openPorts.keys(), (port) => port.close()));
   }
 
-  /**
-   * Returns a warning if the node's own certificate is not valid for an address that the cluster gives to clients.
-   * These are the addresses of the HTTP API and of the roles' declared ports, to which clients fail over.
-   */
+  /** Returns a warning if clients are sent to an address for which the node's own certificate is not valid. */
   addressWarning(): Impaired | undefined {
-    const advertised = this.#advertised;
-    if (this.#tls === undefined || this.name !== undefined || advertised === undefined) return undefined;
-    const certificate = new X509Certificate(this.#tls.cert);
-    const isBesideApi = (host: string): boolean => host === this.#options.http.host && !isWildcard(host);
-    const lacking = [...this.#hosts]
-      .filter(([name, host]) => (name === 'http' || this.#options.ports.has(name)) && !isLoopback(host))
-      .map(([, host]) => (isBesideApi(host) ? host : advertised))
-      .find((host) => (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) === undefined);
-    if (lacking === undefined) return undefined;
-    const remedy = 'add this address to it, or pass one of its names to --advertise';
-    return { code: 'certificate', reason: `its certificate lacks ${lacking}, where clients are sent: ${remedy}` };
+    // With a certified name, clients are sent to that name instead of an address.
+    if (this.#tls === undefined || this.certifiedName !== undefined || this.#advertised === undefined) return undefined;
+    return uncertifiedAddressWarning(this.#options, this.#listeningHosts, this.#advertised, this.#tls);
   }
 
-  /**
-   * Returns a warning if `allow` is set without `allowClients`, and other hosts can reach a client port that `allow`
-   * does not cover. The operator probably believes that `allow` protects every port.
-   */
-  warning(): Impaired | undefined {
-    const { allow, allowClients } = this.#options.given;
-    if (allow === undefined || allowClients !== undefined) return undefined;
-    // `allow` covers only the ports that the host opens on behalf of a role, such as the tracker's.
-    const isCovered = (name: string): boolean => {
-      const port = this.#options.ports.get(name);
-      return port !== undefined && port.isOpenedByRole !== true;
-    };
-    const open = [...this.#hosts].filter(([name, host]) => !isLoopback(host) && !isCovered(name));
-    if (open.length === 0) return undefined;
-    const names = open.map(([name]) => name).join(', ');
-    return {
-      code: 'open-clients',
-      reason: `--allow does not cover its ports for clients (${names}): add --allow-clients`,
-    };
+  /** Returns a warning if `allow` leaves client ports open to all networks. */
+  allowWarning(): Impaired | undefined {
+    return uncoveredPortsWarning(this.#options, this.#listeningHosts);
   }
 
   /** Returns how many clients were refused since the start, as metric samples. */
@@ -249,25 +210,29 @@ export class ClientPorts implements Clients {
     return this.#refusals.samples();
   }
 
+  #derivedFor(how: ListenerOptions): DerivedCertificates | undefined {
+    return how.isBehindProxy === true ? undefined : this.#derived;
+  }
+
   /** Returns the current certificates of a port, or undefined if it has no TLS. */
   #tlsFor(how: ListenerOptions): PortTls | undefined {
-    const derived = how.isBehindProxy === true ? [] : (this.#derived?.all() ?? []);
+    const derived = this.#derivedFor(how)?.all() ?? [];
     return this.#tls === undefined && derived.length === 0 ? undefined : new PortTls(this.#tls, derived, how);
   }
 
   #renewPorts(): void {
-    this.#forOtherPorts = undefined;
-    for (const [port, how] of this.#open) {
+    this.#tlsForRoles = undefined;
+    for (const [port, how] of this.#openPorts) {
       const tls = this.#tlsFor(how);
       if (tls !== undefined) port.setTls(tls);
     }
   }
 
-  /** Records where a port listens, and logs a warning if this adds the port to those that `warning` reports. */
+  /** Records where a port listens, and logs a warning if this adds the port to those that `allowWarning` reports. */
   #noteListening(name: string, host: string): void {
-    const before = this.warning()?.reason;
-    this.#hosts.set(name, host);
-    if (this.warning()?.reason === before) return;
+    const before = this.allowWarning()?.reason;
+    this.#listeningHosts.set(name, host);
+    if (this.allowWarning()?.reason === before) return;
     const hint = '--allow does not cover this port, so clients of all networks reach it. Add --allow-clients CIDR.';
     this.#options.logger.log('warn', 'node.open-clients', { port: name, host, hint });
   }
@@ -275,7 +240,7 @@ export class ClientPorts implements Clients {
   /** Returns true if the client's address is allowed. Otherwise, closes the connection and returns false. */
   #admitOrClose(name: string, socket: Socket): boolean {
     const { remoteAddress } = socket;
-    const address = plainAddress(remoteAddress);
+    const address = unmappedAddress(remoteAddress);
     if (remoteAddress !== undefined && (this.#allowed.has(address) || isLoopback(address))) return true;
     // A socket without an address has already been closed by the client, which is not a refusal.
     if (remoteAddress !== undefined) this.#refusals.note({ port: name, address, reason: 'network' });
@@ -299,6 +264,6 @@ function certifiedHosts({ given, names, cluster }: ResolvedOptions, advertised: 
 }
 
 /** Unwraps an IPv4 address. A server that listens on `::` sees the client 10.0.0.1 as `::ffff:10.0.0.1`. */
-function plainAddress(address = 'unknown'): string {
+function unmappedAddress(address = 'unknown'): string {
   return address.replace(/^::ffff:(?=[\d.]+$)/i, '');
 }

@@ -45,7 +45,8 @@ import { announceTlsName, livingMembers, type Membership } from '../roles/member
 import { encrypted } from '../network/encryption.ts';
 import type { Networks } from '../network/networks.ts';
 import type { HostContext, ResolvedOptions } from '../options/options.ts';
-import { warnOfBind, type AddressKeeper } from '../network/own-address.ts';
+import type { AddressKeeper } from '../network/own-address.ts';
+import { warnOfBind } from '../network/reachability.ts';
 import { OwnForwarding } from '../network/forwarded-ports.ts';
 import type { HostParts, RoleStop } from '../network/ports.ts';
 import { processCapacities, processLimits } from '../health/process-limits.ts';
@@ -193,7 +194,7 @@ export class OpenHost {
       capacities: () => this.#capacities(),
       disk,
       tls: () => this.#clients.tls(),
-      openClients: () => this.#clients.warning(),
+      openClients: () => this.#clients.allowWarning(),
       lackingAddress: () => this.#clients.addressWarning(),
       isInsecure: options.isInsecure,
       isAwaited: (role) => this.#isAwaited(role),
@@ -464,7 +465,9 @@ export class OpenHost {
   /** Tells the other members the DNS name under which TLS clients can reach this node. */
   #announceName(): void {
     const membership = this.#membership;
-    if (membership !== undefined) announceTlsName(membership, this.#clients.name, this.#resources.options.logger);
+    if (membership !== undefined) {
+      announceTlsName(membership, this.#clients.certifiedName, this.#resources.options.logger);
+    }
   }
 
   /** Starts the roles one after another, and the background checks of the seeds and the ports. */

@@ -8,16 +8,10 @@ import type { Faults, Network } from '@grp/transport-udp';
 import { isWildcard } from '@grp/transport-udp/internal';
 import type { ResolvedOptions } from '../options/options.ts';
 import { FaultSet, withFaults } from './faults.ts';
-import {
-  advertiseHint,
-  checkBind,
-  namedPeers,
-  reachableHost,
-  warnOfAdvertised,
-  type ChosenHost,
-  type NamedPeers,
-} from './own-address.ts';
+import { namedPeers, type NamedPeers } from './named-peers.ts';
+import { advertiseHint, reachableHost, type ChosenHost } from './own-address.ts';
 import type { HostParts, RolePort } from './ports.ts';
+import { checkBind, warnOfAdvertised } from './reachability.ts';
 import { sharePort } from './shared-port.ts';
 
 /** The address at which other nodes reach a node. */
