@@ -78,7 +78,7 @@ export function forwardingLog(
     leadingTerm: () => own.leadingTerm?.(),
     leader: () => own.leader(),
     servers: () => own.servers?.() ?? [],
-    storeName: () => group.manager.storeName,
+    storeName: () => group.server.manager.storeName,
     get serving() {
       return own.serving;
     },

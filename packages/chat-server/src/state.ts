@@ -18,7 +18,7 @@ export function checkedChat(machine: ChatMachine): Required<Pick<CheckedState, '
 }
 
 /** Reports how close the chat is to each of its limits, and what an operator can do about it (`wayOut`). */
-export function chatCapacities({ view }: ChatMachine, { budget }: HostedGroup): readonly Capacity[] {
+export function chatCapacities({ view }: ChatMachine, { server: { budget } }: HostedGroup): readonly Capacity[] {
   const { stateBytesMax, accountsMax, roomsMax } = view.limits;
   const remove = 'delete rooms, set a retention';
   const wayOut = `${remove}, or raise chat.limits.stateBytesMax`;

@@ -278,7 +278,7 @@ export class DfsPart {
   notReady(): Unready | undefined {
     const unready = this.group.notReady();
     if (unready !== undefined) {
-      const advice = this.group.isEmpty ? this.#context.joinAdvice : undefined;
+      const advice = this.group.server.isEmpty ? this.#context.joinAdvice : undefined;
       return { ...unready, reason: `metadata: ${unready.reason}${advice === undefined ? '' : `; ${advice}`}` };
     }
     if (this.registration.incarnation === 0) {
@@ -291,7 +291,7 @@ export class DfsPart {
   }
 
   #openGate(ownStore: () => string | undefined): NodeGate {
-    const storeName = (): string => this.group.manager.storeName;
+    const storeName = (): string => this.group.server.manager.storeName;
     return new NodeGate({ nameFor: () => this.#clusterName(), storeName, ownStore }, this.#context.logger);
   }
 
@@ -300,7 +300,8 @@ export class DfsPart {
    * recovered or forked Raft group from the group that it came from.
    */
   #clusterName(): ClusterName {
-    const { label, lineage } = this.group;
+    const { label } = this.group;
+    const lineage = this.group.server.identity?.lineage;
     // A node without metadata reports its lineage as unknown, because it may yet adopt that of the leader that adds it.
     // Otherwise, a group that has no lineage reports the empty string.
     const isKnown = lineage !== undefined || this.meta.state.servers.size > 0;
@@ -429,14 +430,14 @@ export class DfsPart {
    *   majority
    */
   get local(): DfsSource {
-    const { consistency } = this.group;
+    const { consistency } = this.group.server;
     if (consistency.check.isAside) throw consistency.problem;
     return this.#local;
   }
 
   /** Adapts the file store to the interface that the S3 server uses. */
   #openObjectStore(): ReturnType<typeof objectStore> {
-    const differs = (): boolean => this.group.consistency.check.isAside;
+    const differs = (): boolean => this.group.server.consistency.check.isAside;
     const isCurrent = (): boolean => {
       const status = this.group.serving ? this.group.raft.status() : undefined;
       return status?.leader !== undefined && status.isCaughtUp;
@@ -615,7 +616,8 @@ export class DfsPart {
     if (leader === id) return this.#context.network.self;
     // Prefer the name under which the leader currently announces its Raft server id. A data directory keeps its id even
     // if the node is restarted under a different name.
-    const node = this.peers.servers().find((server) => server.id === leader)?.name ?? this.group.manager.nodeOf(leader);
+    const node =
+      this.peers.servers().find((server) => server.id === leader)?.name ?? this.group.server.manager.nodeOf(leader);
     return this.peers.address(node, 'dfs') ?? this.meta.state.servers.get(node)?.address;
   }
 }

@@ -48,7 +48,7 @@ export function checkedMeta(meta: DfsMeta): Required<Pick<CheckedState, 'digests
  */
 export function dfsCapacities(
   { state }: DfsMeta,
-  { budget }: HostedGroup,
+  { server: { budget } }: HostedGroup,
   content: { readonly bytes: number; readonly freeBytes: number },
 ): readonly Capacity[] {
   // Once any version has had attributes or parts, as S3 objects do, a different limit applies to the number of files.

@@ -53,7 +53,7 @@ test('a mistake fails only its call, and a Map survives a snapshot', async () =>
   await expect(state.read(() => JSON.parse('') as unknown)).rejects.toMatchObject({ code: 'CALLBACK_FAILED' });
   await expect(state.read(() => 1, { signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
   (await state.read(({ guests }) => guests)).clear();
-  expect(await group?.takeSnapshot(20_000)).toBe(true);
+  expect(await group?.server.takeSnapshot(20_000)).toBe(true);
   await host.stop({ leave: false });
   for (const call of [() => state.propose('eve'), () => state.read(() => 1)]) {
     await expect(call()).rejects.toMatchObject({ code: 'RAFT_STOPPED' });

@@ -49,9 +49,9 @@ function deedsOf({ clock, host, clients }: InternalRoleContext) {
       return statusOf(group().raft);
     },
     scrub: () => scrub().then(() => statusOf(group().raft)),
-    verify: () => group().consistency.check.verify(),
+    verify: () => group().server.consistency.check.verify(),
     async remove({ id }: { readonly id: string }) {
-      await group().manager.changeByOperator([{ type: 'remove', id }], {});
+      await group().server.manager.changeByOperator([{ type: 'remove', id }], {});
       return {};
     },
   };

@@ -16,7 +16,7 @@ const digestBytes = 32;
  * restored with `grp raft restore`.
  */
 async function* etcdSnapshot(group: HostedGroup, timeoutMs: number): AsyncGenerator<Uint8Array> {
-  yield* raftBackup(group, await group.openBackup(timeoutMs), paddedEnding);
+  yield* raftBackup(group, await group.server.openBackup(timeoutMs), paddedEnding);
 }
 
 /** Yields the end of a backup that has `size` bytes so far, padded to a total size that `etcdctl` accepts. */
@@ -58,11 +58,11 @@ export function etcdServer(context: InternalRoleContext, { group, service }: Etc
 function etcdCluster(group: HostedGroup): EtcdCluster {
   return {
     get name() {
-      return group.wireName;
+      return group.server.wireName;
     },
     status() {
       // `isAside` means that this server is quarantined, because its replica differs from that of the majority.
-      if (!group.serving || group.consistency.check.isAside) return undefined;
+      if (!group.serving || group.server.consistency.check.isAside) return undefined;
       const { id, term, leader, lastIndex, appliedIndex, configuration } = group.raft.status();
       return { id, term, leader, lastIndex, appliedIndex, isLearner: !configuration.voters.includes(id) };
     },
@@ -72,7 +72,7 @@ function etcdCluster(group: HostedGroup): EtcdCluster {
       }),
     transferLeadership: (id) => group.raft.transfer(id),
     async compactLog() {
-      await group.takeSnapshot(snapshotTimeoutMs);
+      await group.server.takeSnapshot(snapshotTimeoutMs);
     },
     backup: () => etcdSnapshot(group, snapshotTimeoutMs),
   };

@@ -107,7 +107,7 @@ export class KvLog implements ReplicatedLog {
 
   /** Whether this server has quarantined itself, because its replica has diverged from the majority's. */
   differs(): boolean {
-    return this.#options.group.consistency.check.isAside;
+    return this.#options.group.server.consistency.check.isAside;
   }
 
   notReady(): string | undefined {
@@ -121,12 +121,12 @@ export class KvLog implements ReplicatedLog {
 
   /** Whether this server discarded a damaged end of its log at startup, and so may have lost acknowledged writes. */
   hasDroppedWrites(): boolean {
-    return this.#options.group.hasDroppedWrites;
+    return this.#options.group.server.hasDroppedWrites;
   }
 
   /** Returns how much the store can grow before it reaches the memory limit of any server. */
   freeBytes(): number {
-    const { usedBytes = 0, maxBytes = Infinity } = this.#options.group.budget?.status ?? {};
+    const { usedBytes = 0, maxBytes = Infinity } = this.#options.group.server.budget?.status ?? {};
     return maxBytes - usedBytes;
   }
 

@@ -46,7 +46,7 @@ function leaseTarget(group: HostedGroup, { keyring }: RoleContext['options']): L
   if (voterCount > 0 && others.filter(({ voter }) => voter).length <= voterCount / 2) return undefined;
   return {
     servers: others.map(({ peer }) => peer),
-    group: group.wireName,
+    group: group.server.wireName,
     label: group.label,
     storeId: group.server.ownStore.expected(),
     keys: keyring?.keys(),

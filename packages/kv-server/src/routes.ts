@@ -84,7 +84,7 @@ function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
 /** @throws GrpError KV_OTHER_STORE if the header `grp-store` names a different store from this one */
 function checkStore(group: HostedGroup, { headers }: Pick<HttpRequest, 'headers'>): void {
   const expected = headers['grp-store'];
-  if (expected !== undefined && !isExpectedStore(group.manager.storeName, String(expected))) {
+  if (expected !== undefined && !isExpectedStore(group.server.manager.storeName, String(expected))) {
     throw kvError('KV_OTHER_STORE');
   }
 }
@@ -162,12 +162,12 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
               hint: fullHint,
             });
           }
-          if (!isUnavailable || (cause instanceof GrpError && !group.isRemoved)) throw cause;
+          if (!isUnavailable || (cause instanceof GrpError && !group.server.manager.isRemoved)) throw cause;
           const problem = group.notReady()?.reason ?? 'no majority of the servers responded in time';
           throw kvError('KV_UNAVAILABLE', {
             context: { problem },
             cause,
-            hint: group.isRemoved ? removedHint : undefined,
+            hint: group.server.manager.isRemoved ? removedHint : undefined,
           });
         } finally {
           disk.stop();

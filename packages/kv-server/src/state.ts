@@ -31,7 +31,7 @@ export function checkedStore(machine: KvMachine): Required<Pick<CheckedState, 'd
  * Reports the usage of keys and leases. For keys, it reports the store's limit or the memory limit, whichever is
  * closer to being reached.
  */
-export function storeCapacities({ state }: KvMachine, { budget }: HostedGroup): readonly Capacity[] {
+export function storeCapacities({ state }: KvMachine, { server: { budget } }: HostedGroup): readonly Capacity[] {
   const { store, leases, config } = state;
   const wayOut = 'delete keys, or raise kv.limits.stateBytesMax';
   return [

@@ -46,7 +46,7 @@ export const kvApi = {
         ...numbers,
         notReady: group.notReady()?.reason ?? null,
         position: service.position,
-        storeId: group.manager.storeName,
+        storeId: group.server.manager.storeName,
         servers,
         contentTypes,
         ...(advances !== undefined && { advances }),

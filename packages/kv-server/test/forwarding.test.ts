@@ -22,6 +22,7 @@ async function forward() {
   let client: RaftClient | undefined;
   const server = {
     current: raft,
+    consistency: { check: {} },
     client: () => client,
     wrapClientStreams(wrap: (streams: Streams) => Streams) {
       const ports = { streams: wrap({ dial } as unknown as Streams), clock, random: systemRandom() };
@@ -31,7 +32,6 @@ async function forward() {
   const group = {
     nodeName: 'a',
     serving: true,
-    consistency: { check: {} },
     raft,
     server,
     servers: () => servers,

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { kvRoutes } from '../src/routes.ts';
 
 test('a request that waits for the only server ends when its disk is full, and names the disk', async () => {
-  const [clock, group] = [new ManualClock(), { isStoppedByDisk: false }];
+  const [clock, group] = [new ManualClock(), { isStoppedByDisk: false, server: { manager: {} } }];
   const handlers = new Map<string, (request: object, reply: object) => Promise<unknown>>();
   const post = (path: string, ...rest: never[]) => handlers.set(path, rest.at(-1) as never);
   const range = (_request: unknown, { signal }: { signal: AbortSignal }) =>

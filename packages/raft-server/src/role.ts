@@ -25,7 +25,7 @@ export function openMapRole(context: InternalRoleContext): RunningRole<undefined
   const group = context.raft().open(mapGroup, map, { checked, sized: sizedMap(map) });
   return {
     ...lifecycleOf(group),
-    capacities: () => memoryCapacity('state', group.budget?.status, 'delete keys'),
+    capacities: () => memoryCapacity('state', group.server.budget?.status, 'delete keys'),
     routes: (app) => mapRoutes(app, group, map, context.recorder),
   };
 }

@@ -181,7 +181,7 @@ function livingPeers(swim: Swim): readonly Peer[] {
 function peersToStore({ host }: InternalRoleContext, swim: Swim, stored: readonly Peer[]): () => readonly Peer[] {
   let known = stored;
   const mayBeServer = (name: string): boolean =>
-    host.groups().some(({ manager }) => {
+    host.groups().some(({ server: { manager } }) => {
       // The list is empty until the group has opened its log. Until then, any peer may be a server.
       const servers = manager.servers();
       return servers.length === 0 || servers.some((id) => manager.nodeOf(id) === name);

@@ -23,8 +23,6 @@ export function servicePorts(server: ManagedServer, clock: Clock, leader: () => 
   // server.
   const group = {
     server,
-    manager: server.manager,
-    consistency: server.consistency,
     get raft() {
       return server.raft;
     },

@@ -133,13 +133,13 @@ export class SimulatedKv {
     );
     const group = {
       nodeName: id,
-      wireName: 'raft',
       serving: true,
-      consistency: { check: { isAside: false } },
       raft,
       server: {
         read: (query: () => void) => raft.read(query),
         current: raft,
+        wireName: 'raft',
+        consistency: { check: { isAside: false } },
         isEmpty: true,
         client: () => client,
         wrapClientStreams() {},

@@ -29,8 +29,8 @@ interface ReadinessParts {
   /** Returns the Raft groups of the roles, each with its warnings. */
   readonly groups?: () => readonly {
     readonly name: string;
-    /** Describes corruption that the group's server has recently found on its disk. */
-    readonly damage: string | undefined;
+    /** `damage` describes corruption that the group's server has recently found on its disk. */
+    readonly server: { readonly damage: string | undefined };
     /** Set if this server has been a slow leader, or if one of its followers is slow. */
     readonly slownessWarning?: Impaired | undefined;
     /** Set if other nodes run a different group that has the same name. */
@@ -118,8 +118,8 @@ export class Readiness {
         found: isAwaited?.(role) ? awaitedWarning(role) : running.warning?.(),
       })),
       { role: 'node', found: retirement?.() } as const,
-      ...(this.#parts.groups?.() ?? []).flatMap(({ name: role, damage, strangerWarning, slownessWarning }) => [
-        { role, found: damageWarning(damage) },
+      ...(this.#parts.groups?.() ?? []).flatMap(({ name: role, server, strangerWarning, slownessWarning }) => [
+        { role, found: damageWarning(server.damage) },
         { role, found: strangerWarning },
         { role, found: slownessWarning },
       ]),

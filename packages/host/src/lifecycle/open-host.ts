@@ -454,7 +454,7 @@ export class OpenHost {
    */
   #isAwaited(role: string): boolean {
     const group = this.#groupOf(role);
-    if (group === undefined || group.lacksGroup || !group.manager.awaitsOthers()) return false;
+    if (group === undefined || group.lacksGroup || !group.server.manager.awaitsOthers()) return false;
     return this.#groups().some((other) => other.notReady() === undefined);
   }
 
@@ -525,7 +525,7 @@ export class OpenHost {
   #isAlone(): boolean {
     if (!this.#hasJoined()) return true;
     if (this.#groups().length === 0 || this.#runningRoles().some((role) => role.joined?.() === true)) return false;
-    return this.#groups().every((group) => group.notReady() !== undefined && !group.manager.hasMetServer());
+    return this.#groups().every((group) => group.notReady() !== undefined && !group.server.manager.hasMetServer());
   }
 
   /**

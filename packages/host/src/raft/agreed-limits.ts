@@ -106,7 +106,7 @@ export class AgreedLimits {
   }
 
   warning(): Impaired | undefined {
-    return differenceWarning(this.group.consistency) ?? this.#limitsWarning();
+    return differenceWarning(this.group.server.consistency) ?? this.#limitsWarning();
   }
 
   #limitsWarning(): Impaired | undefined {

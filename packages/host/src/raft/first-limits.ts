@@ -71,7 +71,7 @@ export class FirstLimits {
   mustBeLogged(): boolean {
     if (!this.isOutsideLog) return false;
     const { limits } = this.#parts.state;
-    const { manager } = this.#parts.group();
+    const { manager } = this.#parts.group().server;
     return manager.servers().some((id) => {
       const facts = manager.peer(id)?.facts as ServerFacts | undefined;
       // Skip a server that has not reported yet. A node without the group responds too, but with no `wallMs`.
@@ -94,7 +94,7 @@ export class FirstLimits {
    */
   heard(reported: unknown): void {
     const { context, state, group } = this.#parts;
-    const isEmpty = group().isEmpty && (this.#isNew || group().serving);
+    const isEmpty = group().server.isEmpty && (this.#isNew || group().serving);
     if (!isEmpty || this.#isStopped || this.isOutsideLog) return;
     const theirs = this.#parse(reported);
     if (theirs === undefined || differing(theirs, state.first).length === 0) return;

@@ -12,16 +12,11 @@
 //   not serve although its log is open, for example because its directory is a copy of another server's.
 // - `stop` hands over the leadership if asked to, and closes the log.
 //
-// Besides the Raft protocol, the servers of a group poll each other and exchange "facts" (`ServerFacts` in rpc.ts),
-// such as their addresses and clock readings. A "stranger" is a server of a different group that has the same name.
-// A group that was restored, recovered or forked has a "lineage", a tag that distinguishes it from the original.
-//
-// The base class adds shortcuts to the server. This file uses `manager` (decides which group the server belongs to and
-// who votes, and knows the other servers' facts), `consistency` (tracks the format level, which says what features the
-// log may use), `wireName` (the group's name plus its lineage) and `isEmpty` (the server has no log and no group yet).
-import type { Address } from '@grp/core';
+// Besides the Raft protocol, the servers of a group poll each other and exchange `ServerFacts` (rpc.ts), such as their
+// addresses and clock readings. `server.manager` keeps the latest facts of each one.
+import type { Address, Millis } from '@grp/core';
 import { type NodeName, withResolvers, settlesWithin } from '@grp/core/internal';
-import type { RaftEvent, RaftNetwork, StateMachine } from '@grp/raft';
+import type { Raft, RaftEvent, RaftNetwork, StateMachine } from '@grp/raft';
 import { finishSwap, Founder, ManagedServer, ServerFolder } from '@grp/raft/internal/node';
 import type { FoundingQuestion, PeerQuestion } from '@grp/raft/internal';
 import { makeFolder } from '@grp/storage/internal/node';
@@ -45,7 +40,6 @@ import { foreignServerWarning, slownessWarning } from './group-reports.ts';
 import { logFolder, markSealed, nodeFormat } from './identity.ts';
 import { askNode, type NodeRequest, type ServerFacts } from './rpc.ts';
 import { ownAddresses, ServerDirectory, type ServerAddresses } from './server-directory.ts';
-import { ServerShortcuts } from './server-shortcuts.ts';
 
 interface HostedParts extends GroupParts {
   /** Builds the status document that operators see for a group. */
@@ -53,7 +47,7 @@ interface HostedParts extends GroupParts {
 }
 
 /** This node's server in one Raft group. */
-export class HostedGroup extends ServerShortcuts {
+export class HostedGroup {
   readonly name: string;
   readonly server: ManagedServer;
   readonly #parts: HostedParts;
@@ -77,8 +71,7 @@ export class HostedGroup extends ServerShortcuts {
   readonly firstLimits: GroupParts['firstLimits'];
 
   constructor(parts: HostedParts, network: RaftNetwork, name: string, stateMachine: StateMachine) {
-    super();
-    const { dataDir, logger, options, clock, membership, contacts, clientRole } = parts;
+    const { dataDir, logger, options, clock } = parts;
     this.#parts = parts;
     this.#network = network;
     this.name = name;
@@ -89,25 +82,26 @@ export class HostedGroup extends ServerShortcuts {
     this.#address = options.cluster.find(({ id }) => id === parts.name)?.peer ?? parts.network.self;
     this.server = this.#newServer(stateMachine);
     this.#readiness = newReadiness(parts, this.server, this.#newFounder(), this.#address);
-    this.#directory = new ServerDirectory({
-      group: () => this.wireName,
-      clientRole,
-      isInClusterFile: clientRole !== undefined && options.ports.get(clientRole)?.isInClusterFile === true,
-      network,
-      clock,
-      membership,
-      cluster: contacts.listed,
-      status: () => this.server.status(),
-      self: () => ({ peer: this.#address, ...ownAddresses(parts, this.#address) }),
-      nodeOf: (id) => this.manager.nodeOf(id),
-      peer: (id) => this.manager.peer(id),
-    });
+    this.#directory = this.#newDirectory();
     this.#running.promise.catch(() => {}); // Avoids an unhandled rejection in `stop` if nobody is waiting.
   }
 
   /** Calls `listener` with each event of the group's server, for as long as the group runs. */
   on(listener: (event: RaftEvent) => void): void {
     this.#listeners.push(listener);
+  }
+
+  /**
+   * The running Raft server.
+   * @throws GrpError RAFT_STARTING before the server runs, and while it must not serve
+   */
+  get raft(): Raft {
+    return this.server.raft;
+  }
+
+  /** Whether this server can serve: it has read its disk, lacks no acknowledged entries, and is in the right group. */
+  get serving(): boolean {
+    return this.server.isServing;
   }
 
   get nodeName(): NodeName {
@@ -126,13 +120,10 @@ export class HostedGroup extends ServerShortcuts {
 
   /** True unless this server's directory is known to belong to the same group that the other nodes run. */
   get mayBeStranger(): boolean {
-    // We cannot tell while the log is not open (no `current`) or the server has a refusal. A server with a log knows
-    // that it is among the servers of its own group only after it has seen a leader.
-    return (
-      this.server.current === undefined ||
-      this.#readiness.refusal !== undefined ||
-      (this.leaderChanges === 0 && !this.isEmpty)
-    );
+    const { current, leaderChanges, isEmpty } = this.server;
+    if (current === undefined || this.#readiness.refusal !== undefined) return true;
+    // A server with a log knows that it is among the servers of its own group only after it has seen a leader.
+    return !isEmpty && leaderChanges === 0;
   }
 
   /** Whether this server holds the leader's lease, so that it can serve reads without asking other servers. */
@@ -157,8 +148,9 @@ export class HostedGroup extends ServerShortcuts {
    */
   get needsNoSeed(): boolean {
     const leader = this.server.status()?.leader;
-    const facts = leader === undefined ? undefined : (this.manager.peer(leader)?.facts as ServerFacts | undefined);
-    return (this.server.identity?.lineage !== undefined || facts?.hasSwim === false) && this.notReady() === undefined;
+    const leaderLacksSwim = leader !== undefined && this.#lastReportOf(leader)?.facts.hasSwim === false;
+    const isRestoredOrForked = this.server.identity?.lineage !== undefined;
+    return (isRestoredOrForked || leaderLacksSwim) && this.notReady() === undefined;
   }
 
   /** The group does not shrink by itself below this number of voters. */
@@ -198,22 +190,22 @@ export class HostedGroup extends ServerShortcuts {
   clockDoubt(): string | undefined {
     const { clock } = this.#parts;
     const { id, configuration } = this.raft.status();
-    const others = configuration.voters.filter((voter) => voter !== id).map((voter) => this.manager.peer(voter));
+    const reports = configuration.voters.filter((voter) => voter !== id).map((voter) => this.#lastReportOf(voter));
     // Estimate each voter's present time as the time that it reported plus the age of that report.
-    const aheadMs = others.map((peer) => {
-      const reported = (peer?.facts as ServerFacts | undefined)?.wallMs;
-      if (peer === undefined || reported === undefined) return undefined;
-      return reported + clock.now() - peer.heardAt - clock.wallMs();
+    const aheadMs = reports.map((report) => {
+      if (report?.facts.wallMs === undefined) return undefined;
+      return report.facts.wallMs + clock.now() - report.heardAt - clock.wallMs();
     });
     return clockDoubt(aheadMs);
   }
 
   /**
-   * A warning that names the running strangers. Undefined if there are none, or if this server has a refusal itself.
+   * A warning that names the running servers of other groups that have this group's name. Undefined if there are none,
+   * or if this server has a refusal itself.
    */
   get strangerWarning(): Impaired | undefined {
     return this.#readiness.refusal === undefined
-      ? foreignServerWarning(this.name, this.manager.runningStrangers())
+      ? foreignServerWarning(this.name, this.server.manager.runningStrangers())
       : undefined;
   }
 
@@ -288,6 +280,12 @@ export class HostedGroup extends ServerShortcuts {
     return this.#readiness.founder.respond(request);
   }
 
+  /** Returns the facts that another server has last sent, and when. */
+  #lastReportOf(id: string): { readonly facts: ServerFacts; readonly heardAt: Millis } | undefined {
+    const peer = this.server.manager.peer(id);
+    return peer?.facts ? { facts: peer.facts as ServerFacts, heardAt: peer.heardAt } : undefined;
+  }
+
   /** Creates the `Founder`, which starts the server, and first finds or founds its group if the directory is empty. */
   #newFounder(): Founder {
     const { name, options, clock, random, logger, membership, contacts, begin, fail } = this.#parts;
@@ -308,6 +306,23 @@ export class HostedGroup extends ServerShortcuts {
       },
       founderOptions(self, options),
     );
+  }
+
+  #newDirectory(): ServerDirectory {
+    const { options, clock, membership, contacts, clientRole } = this.#parts;
+    return new ServerDirectory({
+      group: () => this.server.wireName,
+      clientRole,
+      isInClusterFile: clientRole !== undefined && options.ports.get(clientRole)?.isInClusterFile === true,
+      network: this.#network,
+      clock,
+      membership,
+      cluster: contacts.listed,
+      status: () => this.server.status(),
+      self: () => ({ peer: this.#address, ...ownAddresses(this.#parts, this.#address) }),
+      nodeOf: (id) => this.server.manager.nodeOf(id),
+      peer: (id) => this.server.manager.peer(id),
+    });
   }
 
   #newServer(stateMachine: StateMachine): ManagedServer {
@@ -334,7 +349,7 @@ export class HostedGroup extends ServerShortcuts {
           isDiskFull: parts.isDiskFull?.(),
         }),
         learn: (id, address) => this.#directory.heard(id, address),
-        facts: () => this.#facts(),
+        facts: () => this.#ownFacts(),
         document: () => parts.document(this),
         explain: () => this.notReady()?.reason,
         // The memory that this group's state may use, given the states of the node's other groups.
@@ -369,7 +384,7 @@ export class HostedGroup extends ServerShortcuts {
   }
 
   /** The part of this server's facts that comes from the node. `ManagedServer` supplies the rest. */
-  #facts(): Partial<ServerFacts> {
+  #ownFacts(): Partial<ServerFacts> {
     return {
       ...ownAddresses(this.#parts, this.#address),
       hasSwim: this.#parts.membership !== undefined,
@@ -384,7 +399,7 @@ export class HostedGroup extends ServerShortcuts {
     const { name: group } = this;
     if (event.type === 'role') {
       const { role, term, leader = null } = event;
-      const leaderNode = leader === null ? null : this.manager.nodeOf(leader);
+      const leaderNode = leader === null ? null : this.server.manager.nodeOf(leader);
       publish({ noun: 'raft', type: 'role', group, id: this.server.identity?.id, role, term, leader, leaderNode });
     } else if (event.type === 'configuration') {
       const { voters, learners } = event.configuration;
@@ -392,11 +407,15 @@ export class HostedGroup extends ServerShortcuts {
     } else if (event.type === 'heard') {
       // Another server has connected, and has sent its current address.
       this.#directory.heard(event.peer, event.address);
-    } else if (event.type === 'recovered' || event.type === 'differ' || event.type === 'agree') {
-      // This server has recovered from a possible loss of entries, or the replicas have diverged or agree again.
+    } else if (event.type === 'recovered') {
+      // This server has recovered from a possible loss of entries.
       publish({ noun: 'raft', group, ...event });
       noteReady();
-      if (event.type !== 'recovered') this.#repeatRoleEvent();
+    } else if (event.type === 'differ' || event.type === 'agree') {
+      // The replicas have diverged or agree again, which can change whether this server may serve reads.
+      publish({ noun: 'raft', group, ...event });
+      noteReady();
+      this.#repeatRoleEvent();
     }
     this.#emit(event);
   }

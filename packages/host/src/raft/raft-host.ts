@@ -99,7 +99,7 @@ export class RaftHost {
   #bytesLeftFor(name: string): MemorySize {
     let { heapBytes, memoryBytes } = this.#budget;
     for (const group of this.#groups.values()) {
-      const used = group.name === name ? undefined : group.budget?.used;
+      const used = group.name === name ? undefined : group.server.budget?.used;
       heapBytes -= used?.heapBytes ?? 0;
       memoryBytes -= used?.memoryBytes ?? 0;
     }
@@ -112,7 +112,7 @@ export class RaftHost {
    */
   async giveUpVotes({ timeoutMs, signal }: RoleStop): Promise<void> {
     const { clock, logger } = this.#context;
-    const leaving = Promise.all(this.groups.map(({ manager }) => manager.leave()));
+    const leaving = Promise.all(this.groups.map(({ server }) => server.manager.leave()));
     if (await settlesWithin(clock, leaving, { ms: timeoutMs, signal })) return;
     logger.log('warn', 'raft.votes-kept', {
       timeoutMs,
@@ -170,7 +170,8 @@ export class RaftHost {
     // `isSuperseded` tells it that its group has been replaced. Here we can judge only by its id. That is too weak for
     // a sender that includes its own facts, because such a sender stores the verdict permanently. `#groupFor` therefore
     // routes its requests to the group, which compares the facts first.
-    const isSuperseded = this.#groups.get(groupOfWire(group))?.formerServers.includes(id ?? '') === true;
+    const formerServers = this.#groups.get(groupOfWire(group))?.server.identity?.former ?? [];
+    const isSuperseded = formerServers.includes(id ?? '');
     return {
       node: this.#context.name,
       peer: this.#context.network.self,
@@ -201,7 +202,7 @@ function backupRoute(app: Router, find: (group: string | undefined) => HostedGro
   app.get<{ Querystring: Input<{}, typeof flags> }>('/v1/raft/backup', options, async ({ query }, reply) => {
     const group = find(query.group);
     if (group.hasContentElsewhere) throw recoveryError('BACKUP_WITHOUT_FILES', { context: { group: group.name } });
-    const snapshot = await group.openBackup(query.timeoutMs ?? snapshotTimeoutMs);
+    const snapshot = await group.server.openBackup(query.timeoutMs ?? snapshotTimeoutMs);
     reply.header('content-type', 'application/octet-stream');
     const backup = Readable.from(raftBackup(group, snapshot), { objectMode: false });
     // Close the snapshot here, because the generator never starts if the client has already disconnected. A snapshot

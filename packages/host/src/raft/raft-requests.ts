@@ -36,7 +36,9 @@ export class RaftRequests {
 
   async snapshot(name: string | undefined, timeoutMs = snapshotTimeoutMs): Promise<RaftStatusDocument> {
     const group = this.find(name);
-    if (!(await group.takeSnapshot(timeoutMs))) throw raftError('RAFT_SNAPSHOT_SLOW', { context: { timeoutMs } });
+    if (!(await group.server.takeSnapshot(timeoutMs))) {
+      throw raftError('RAFT_SNAPSHOT_SLOW', { context: { timeoutMs } });
+    }
     return raftStatus(group);
   }
 
@@ -46,7 +48,7 @@ export class RaftRequests {
    * @throws GrpError RAFT_REPLICAS_DIFFER, RAFT_NOT_VERIFIED
    */
   async verify(name: string | undefined, timeoutMs: number | undefined, clearsAlarm = false) {
-    const { name: group, consistency } = this.find(name);
+    const { group, consistency } = this.find(name).server;
     if (clearsAlarm) await consistency.check.clear();
     const { index, isEqual, digests } = await consistency.check.verify(defined({ timeoutMs }));
     if (consistency.problem !== undefined) throw consistency.problem;
@@ -69,10 +71,10 @@ export function raftStatus(group: HostedGroup) {
   const { id, role, term, leader, commitIndex, appliedIndex, lastIndex, durableIndex, firstIndex } = status;
   const followers: Readonly<Record<string, { readonly match: number; readonly next: number; readonly mode: string }>> =
     status.followers;
-  const permanent = group.manager.permanentLearners();
+  const permanent = group.server.manager.permanentLearners();
   return asDocument('raft.status', {
     group: group.name,
-    ...defined({ groupId: group.manager.finalId }),
+    ...defined({ groupId: group.server.manager.finalId }),
     name: group.nodeName,
     id,
     role,
@@ -91,8 +93,11 @@ export function raftStatus(group: HostedGroup) {
     durableIndex,
     recovering: status.isRecovering,
     caughtUp: status.isCaughtUp,
-    removed: group.isRemoved,
-    ...defined({ leaving: group.manager.isLeaving || undefined, full: status.isLowOnSpace === true || undefined }),
+    removed: group.server.manager.isRemoved,
+    ...defined({
+      leaving: group.server.manager.isLeaving || undefined,
+      full: status.isLowOnSpace === true || undefined,
+    }),
     notReady: group.notReady()?.reason ?? null,
     servers: group.servers(),
     followers,

@@ -165,7 +165,7 @@ export function replicate<State, Command, Answer>(
   const { report } = context;
   const { stateMachine, ...consistent } = valueMachine(stateHolder, { codec: jsonCodec, report, answers });
   const group = open(stateMachine, { ...consistent, sized: sizedOf(machine, stateHolder.state, report) });
-  const { versions } = group.consistency;
+  const { versions } = group.server.consistency;
 
   function client(): RaftClient {
     void group.raft; // throws while the server is not running
@@ -229,8 +229,11 @@ function withGroup(own: RunningRole, group: HostedGroup): RunningRole {
     },
     started: () => group.hasStarted && (own.started?.() ?? isRoleReady(own)),
     ready: () => group.notReady() === undefined && isRoleReady(own),
-    warning: () => differenceWarning(group.consistency) ?? own.warning?.(),
-    capacities: () => [...memoryCapacity('state', group.budget?.status, 'delete data'), ...(own.capacities?.() ?? [])],
+    warning: () => differenceWarning(group.server.consistency) ?? own.warning?.(),
+    capacities: () => [
+      ...memoryCapacity('state', group.server.budget?.status, 'delete data'),
+      ...(own.capacities?.() ?? []),
+    ],
     notReady: () => group.notReady() ?? own.notReady?.(),
   };
 }

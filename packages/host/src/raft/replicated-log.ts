@@ -99,13 +99,13 @@ export function replicatedLog<Leader extends string>(
     /** The servers' addresses for clients of the service, the leader first. */
     servers: (): readonly string[] => group.clientAddresses(),
     /** The group's id and lineage, by which clients tell it from other groups with the same name. */
-    storeName: (): string => group.manager.storeName,
+    storeName: (): string => group.server.manager.storeName,
     get leading(): boolean {
       return group.serving && summaryOf(group.raft)?.role === 'leader';
     },
     get serving(): boolean {
       // `isAside` means that the server is quarantined, because its state differs from the majority's.
-      return group.serving && !group.consistency.check.isAside;
+      return group.serving && !group.server.consistency.check.isAside;
     },
   };
 }
@@ -173,6 +173,6 @@ export function lifecycleOf(group: HostedGroup) {
     stop: (how: RoleStop): Promise<void> => group.stop(how),
     started: (): boolean => group.hasStarted,
     notReady: (): Unready | undefined => group.notReady(),
-    warning: (): Impaired | undefined => differenceWarning(group.consistency),
+    warning: (): Impaired | undefined => differenceWarning(group.server.consistency),
   };
 }

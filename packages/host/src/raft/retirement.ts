@@ -53,7 +53,8 @@ export class Retirement {
    */
   want(isWanted: boolean): Promise<Remainder> {
     this.#isWanted = isWanted;
-    for (const { manager } of this.#isClosed ? [] : this.#parts.groups()) {
+    for (const { server } of this.#isClosed ? [] : this.#parts.groups()) {
+      const { manager } = server;
       if (!isWanted) manager.stay();
       else if (!manager.isLeaving) void manager.retire();
     }
@@ -103,7 +104,7 @@ export class Retirement {
     const moves = await Promise.all(Array.from(roles.values(), async (role) => role.retire?.(name, { isCancelled })));
     const sum = (field: 'filesLeft' | 'bytesLeft'): number => moves.reduce((all, one) => all + (one?.[field] ?? 0), 0);
     const voting = groups().filter((group) => hasVote(group));
-    const judged = voting.map(({ manager }) => judgeGroup(manager.reports()));
+    const judged = voting.map(({ server }) => judgeGroup(server.manager.reports()));
     const waitsFor = [
       ...judged.flatMap(({ name: group, successorNeeded }) => {
         const needed = successorNeeded(name);
@@ -125,6 +126,7 @@ function hasVote(group: HostedGroup): boolean {
   if (!group.serving) return ['starting', 'recovering'].includes(group.notReady()?.code ?? '');
   const { id, configuration, committedConfiguration } = group.raft.status();
   return (
-    !group.isRemoved && [configuration, committedConfiguration.configuration].some((one) => allVoters(one).includes(id))
+    !group.server.manager.isRemoved &&
+    [configuration, committedConfiguration.configuration].some((one) => allVoters(one).includes(id))
   );
 }

@@ -79,9 +79,9 @@ export async function surveyGroups({ groups, roles }: SurveyParts): Promise<Surv
   const reporter = [...roles.values()].find((role) => role.groupReports !== undefined);
   const [reported] = await Promise.all([
     reporter?.groupReports?.(),
-    ...groups().map(({ manager }) => manager.survey()),
+    ...groups().map(({ server }) => server.manager.survey()),
   ]);
-  const own = groups().map(({ manager }) => judged(withLagging(manager.reports(), reported)));
+  const own = groups().map(({ server }) => judged(withLagging(server.manager.reports(), reported)));
   return { own, others: reported?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
 }
 
@@ -221,7 +221,7 @@ export async function roleObstacles(
     // Skip a role that could not answer. Either its group is not working and already forbids the stop, or the group
     // does not exist yet (`awaitsOthers`).
     const isForbidden = group?.doubt !== undefined && group.obstacleTo(node)?.against === 'stop';
-    if (isForbidden || hosted?.manager.awaitsOthers() === true) continue;
+    if (isForbidden || hosted?.server.manager.awaitsOthers() === true) continue;
 
     for (const action of ['stop', 'discard-disk'] as const) {
       const reasons = (await role.obstacles?.(node, action)) ?? [];
