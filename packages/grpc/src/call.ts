@@ -12,7 +12,8 @@
 // client whose turn is over must wait for its next one.
 import { smallRequestBytes } from '@grp/core/internal';
 import { literalHeader, type Headers } from './http2/headers.ts';
-import type { Http2Stream, MemoryShare, StreamHandlers } from './http2/stream.ts';
+import type { MemoryShare } from './http2/memory.ts';
+import type { Http2Stream, StreamHandlers } from './http2/stream.ts';
 import { StatusError, status, trailersOf, type GrpcStatus } from './status.ts';
 import { UploadCharge, type Uploads } from './upload-charge.ts';
 import { constants } from 'node:buffer';

@@ -7,7 +7,8 @@ import type { ClientRequest, IncomingMessage, Server } from 'node:http';
 import { duplexPair } from 'node:stream';
 import type { CallOptions } from './call.ts';
 import { literalHeader, type Headers } from './http2/headers.ts';
-import { noTrailers, type Http2Stream, type MemoryShare, type StreamHandlers } from './http2/stream.ts';
+import type { MemoryShare } from './http2/memory.ts';
+import { noTrailers, type Http2Stream, type StreamHandlers } from './http2/stream.ts';
 import { UploadCharge } from './upload-charge.ts';
 
 /** Hop-by-hop headers apply to a single connection, so they are not forwarded in either direction. */

@@ -23,7 +23,9 @@ import { HttpExchange, ofKeyHolders } from './http-exchange.ts';
 import { type GrpcStatus, StatusError, status } from './status.ts';
 import { Http2Connection, outputBytes, turnMs } from './http2/connection.ts';
 import { preface } from './http2/frames.ts';
-import { Queue, type Http2Stream, type MemoryPool, type StreamHandlers } from './http2/stream.ts';
+import type { MemoryPool } from './http2/memory.ts';
+import type { Http2Stream, StreamHandlers } from './http2/stream.ts';
+import { Queue } from './queue.ts';
 import { Turns } from './turns.ts';
 
 /** The server's certificate and private key, in PEM format. */

@@ -1,7 +1,7 @@
 // Shares the CPU time of a `GrpcServer` among its clients. Its connections (server.ts) run the parsing of frames and the
 // building of deferred responses through `Turns`.
 import type { Millis } from '@grp/core';
-import { Queue } from './http2/stream.ts';
+import { Queue } from './queue.ts';
 
 /** How long the connections of one address may run in each round of `Turns`. */
 const addressBudgetMs: Millis = 1;

@@ -23,6 +23,7 @@
 // A connection ends in one of two ways. `shutDown` refuses new calls and lets the open calls finish. `close`, which
 // also follows an `Http2Error`, cancels them.
 import type { Millis } from '@grp/core';
+import { Queue } from '../queue.ts';
 import {
   errorCodes,
   flags,
@@ -36,15 +37,8 @@ import {
   type Frame,
 } from './frames.ts';
 import { HeaderDecoder, tableBytesDefault } from './headers.ts';
-import {
-  Http2Stream,
-  type MemoryPool,
-  MemoryShare,
-  noTrailers,
-  Queue,
-  type StreamHandlers,
-  type StreamHost,
-} from './stream.ts';
+import { type MemoryPool, MemoryShare } from './memory.ts';
+import { Http2Stream, noTrailers, type StreamHandlers, type StreamHost } from './stream.ts';
 
 export interface Http2ConnectionOptions {
   readonly now: () => Millis;
@@ -84,7 +78,7 @@ const none = new Uint8Array(0);
 /** The HPACK instruction that sets the size of the dynamic table to 0 (RFC 7541, section 6.3). */
 const zeroTableSize = Buffer.of(0x20);
 
-/** One HTTP/2 connection. Its streams call `headers`, `reset`, `writesNow` and `pump` to send their responses. */
+/** One HTTP/2 connection. Its streams call `headers`, `reset`, `tryWrite` and `pump` to send their responses. */
 export class Http2Connection implements StreamHost {
   readonly output = new Output();
   readonly memory: MemoryShare;
@@ -203,7 +197,7 @@ export class Http2Connection implements StreamHost {
    */
   endStuck(): void {
     for (const stream of this.#streams.values()) {
-      if (stream.isStuck(stuckChecksMax)) this.reset(stream, errorCodes.enhanceYourCalm);
+      if (stream.checkStuck(stuckChecksMax)) this.reset(stream, errorCodes.enhanceYourCalm);
     }
   }
 
@@ -273,7 +267,7 @@ export class Http2Connection implements StreamHost {
    * The fast path for response data. Sends `parts`, which total `length` bytes, as one DATA frame if they fit and the
    * socket is not blocked. Otherwise sends nothing and returns false, and the stream queues the data.
    */
-  writesNow(stream: Http2Stream, parts: readonly Uint8Array[], length: number): boolean {
+  tryWrite(stream: Http2Stream, parts: readonly Uint8Array[], length: number): boolean {
     const room = Math.min(frameBytesMax, this.#sendWindow, this.#windowOf(stream));
     if (length > room || this.#isBlocked) return false;
     this.#sendWindow -= length;
@@ -383,7 +377,7 @@ export class Http2Connection implements StreamHost {
     }
 
     // Reset the stream if its body is longer than its `content-length` header says.
-    if (!stream.fits(data.length)) return this.reset(stream, errorCodes.protocol);
+    if (!stream.countBody(data.length)) return this.reset(stream, errorCodes.protocol);
     this.#deliver(stream, data, isLast);
   }
 
@@ -453,7 +447,7 @@ export class Http2Connection implements StreamHost {
   /** Reports that the request is complete, or resets the stream if the body contradicts `content-length`. */
   #endRequest(stream: Http2Stream): void {
     stream.isClientDone = true;
-    if (!stream.fits(0, /* isLast */ true)) this.reset(stream, errorCodes.protocol);
+    if (!stream.matchesContentLength) this.reset(stream, errorCodes.protocol);
     else if (!stream.isOver) stream.handlers?.onEnd();
   }
 

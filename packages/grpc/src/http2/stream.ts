@@ -1,18 +1,16 @@
-// One HTTP/2 stream, which carries a request and its response, and the accounting that limits the memory of all
-// streams.
+// One HTTP/2 stream, which carries a request and its response.
 //
 // A stream sits between two parties. Its owner (../call.ts or ../http-exchange.ts) receives the request through
 // `StreamHandlers`, and responds with `respond`, `write` and `end`. Its connection (connection.ts) is the `StreamHost`,
 // which turns the response into frames.
 //
-// Response data that cannot be sent immediately, because of flow control or a full socket, waits in the stream. Waiting
-// data is charged to the client's `MemoryShare`, and the stream is reset if the share has no room for it. A client that
-// stops reading therefore cannot exhaust the server's memory.
-//
-// Flow control uses "windows": a window is the number of data bytes that the receiver still permits. A "part" is one of
-// the byte arrays that the owner passes to `write`.
+// Response data that cannot be sent immediately, because of flow control or a full socket, waits in the stream
+// (waiting-data.ts). The stream is reset if the client's `MemoryShare` has no room for it. Flow control uses "windows":
+// a window is the number of data bytes that the receiver still permits.
 import { errorCodes } from './frames.ts';
 import type { Headers } from './headers.ts';
+import type { MemoryShare } from './memory.ts';
+import { WaitingData } from './waiting-data.ts';
 
 /** The callbacks through which a stream's owner receives its events. */
 export interface StreamHandlers {
@@ -38,20 +36,18 @@ export interface StreamHost {
   /** Sends RST_STREAM with this error code, ends the stream and calls its `onCancel`. */
   reset(stream: Http2Stream, code: number): void;
   /** Sends `parts` immediately as one DATA frame if that is possible. Otherwise sends nothing and returns false. */
-  writesNow(stream: Http2Stream, parts: readonly Uint8Array[], length: number): boolean;
+  tryWrite(stream: Http2Stream, parts: readonly Uint8Array[], length: number): boolean;
   /** The client's memory budget, to which waiting data is charged. */
   readonly memory: MemoryShare;
 }
 
-/** The memory that is charged for each entry in the queue of waiting data, in addition to its bytes. */
-const partBytes = 128;
 /**
- * Waiting parts of up to this size are copied one after another into a "shared" buffer, so that many of them need only
- * one queue entry. They share the buffer with each other, not with other streams.
+ * - `open`: the owner may write. `end` closes the stream.
+ * - `blocked`: a `write` has left data waiting. When that is sent, the stream is open again, and calls `onDrain`.
+ * - `ending`: `end` was called while data was waiting. The trailers follow that data, and close the stream.
+ * - `closed`: the response is complete, the stream was reset, or its connection has closed.
  */
-const smallBytes = 1_024;
-/** Each shared buffer of a stream is twice as large as the previous buffer, within these bounds. */
-const sharedBytes = { min: 64, max: 16_384 } as const;
+type Phase = 'open' | 'blocked' | 'ending' | 'closed';
 
 /** Pass this to `end` to finish a response without trailers. `respond` must have been called before. */
 export const noTrailers: Uint8Array = new Uint8Array(0);
@@ -72,8 +68,6 @@ export class Http2Stream {
   window = 0;
   /** Whether the stream is in the connection's queue of streams that have data to send. */
   isQueued = false;
-  /** How many times `isStuck` has found waiting data since any of it was last sent. */
-  #stuckChecks = 0;
   /** The bytes of data received since the server last replenished this stream's receive window. */
   received = 0;
   /**
@@ -83,39 +77,41 @@ export class Http2Stream {
   #missingBytes: number | undefined;
   /** Whether the whole request has arrived. */
   isClientDone = false;
-  /** Whether the stream has ended: its response is complete, it was reset, or its connection has closed. */
-  isOver = false;
-  /**
-   * The response data that could not be sent yet. The queue is created on demand, as thousands of calls may be open.
-   */
-  #waiting: Queue<Uint8Array> | undefined;
-  /** The buffer into which small parts are currently being packed. */
-  #shared: ArrayBuffer | undefined;
-  /** The bytes that this stream has charged to the client's budget, for its headers and its waiting data. */
-  #chargedBytes: number;
-  /** Set if `end` was called while data was waiting. The trailers are sent after that data. */
-  #trailers: Uint8Array | undefined;
-  /** Whether `write` has left data waiting, so that the owner expects `onDrain`. */
-  #wantsDrain = false;
+  #phase: Phase = 'open';
+  /** Created on demand, because thousands of calls may be open. */
+  #waiting: WaitingData | undefined;
+  /** What to send at the end of the phase `ending`. */
+  #trailers = noTrailers;
+  readonly #headerBytes: number;
 
   /** @param headerBytes the memory that the connection has already charged for the headers, and that `close` frees */
   constructor(id: number, headers: Headers, headerBytes: number, host: StreamHost) {
     this.id = id;
     this.headers = headers;
-    this.#chargedBytes = headerBytes;
+    this.#headerBytes = headerBytes;
     const length = headers.get('content-length');
     if (length !== undefined) this.#missingBytes = /^\d+$/.test(length) ? Number(length) : -1;
     this.#host = host;
   }
 
-  /**
-   * Counts `bytes` more of the request's body, and returns whether the total is still consistent with `content-length`.
-   * With `isLast`, the total must match exactly.
-   */
-  fits(bytes: number, isLast = false): boolean {
+  get isOver(): boolean {
+    return this.#phase === 'closed';
+  }
+
+  get hasWaiting(): boolean {
+    return this.#waiting !== undefined && !this.#waiting.isEmpty;
+  }
+
+  /** Counts `bytes` more of the request's body. Returns false if the total exceeds `content-length`. */
+  countBody(bytes: number): boolean {
     if (this.#missingBytes === undefined) return true;
     this.#missingBytes -= bytes;
-    return isLast ? this.#missingBytes === 0 : this.#missingBytes >= 0;
+    return this.#missingBytes >= 0;
+  }
+
+  /** Whether the body so far has exactly the length in `content-length`, or there is no such header. */
+  get matchesContentLength(): boolean {
+    return this.#missingBytes === undefined || this.#missingBytes === 0;
   }
 
   /** Sends the response's headers, which must already be HPACK-encoded. */
@@ -133,29 +129,23 @@ export class Http2Stream {
     if (this.isOver) return false;
     let length = 0;
     for (const part of parts) length += part.length;
-    if (!this.hasWaiting && this.#host.writesNow(this, parts, length)) return true;
+    if (!this.hasWaiting && this.#host.tryWrite(this, parts, length)) return true;
 
-    // The data must wait, so charge it to the client's budget.
-    const memory = length + partBytes * parts.length;
-    if (!this.#host.memory.take(memory)) {
+    this.#waiting ??= new WaitingData(this.#host.memory);
+    if (!this.#waiting.add(parts, length)) {
       this.#host.reset(this, errorCodes.enhanceYourCalm);
       return false;
     }
-    this.#chargedBytes += memory;
-    // Refund the overhead for the parts that do not need a queue entry of their own.
-    let partsWithoutEntry = 0;
-    for (const part of parts) if (part.length === 0 || this.#enqueue(part)) partsWithoutEntry++;
-    this.#free(partBytes * partsWithoutEntry);
-
     this.#host.pump(this);
-    this.#wantsDrain = this.hasWaiting;
-    return !this.#wantsDrain;
+    if (this.#phase === 'open' && this.hasWaiting) this.#phase = 'blocked';
+    return !this.hasWaiting;
   }
 
   /** Ends the response with these trailers, after any waiting data. */
   end(trailers: Uint8Array): void {
     if (this.isOver) return;
     if (!this.hasWaiting) return this.#host.headers(this, trailers, /* isLast */ true);
+    this.#phase = 'ending';
     this.#trailers = trailers;
     // Thousands of finished responses may be waiting for a slow client, so release everything except their data.
     this.handlers = undefined;
@@ -167,167 +157,32 @@ export class Http2Stream {
     this.#host.reset(this, errorCodes.internal);
   }
 
-  /**
-   * Appends a part to the waiting data. Returns true if it was merged into the last entry of the queue, and false if it
-   * needed a new entry. The first part of an empty queue is never copied, even if it is small.
-   */
-  #enqueue(part: Uint8Array): boolean {
-    const waiting = this.#waiting;
-    const last = waiting?.last;
-    if (waiting === undefined || last === undefined) {
-      this.#waiting = new Queue(part);
-      return false;
-    }
-
-    // If the last entry lies in the shared buffer and there is room behind it, extend that entry.
-    const canMerge = last.buffer === this.#shared && part.length <= smallBytes;
-    const length = (canMerge ? last.length : 0) + part.length;
-    if (canMerge && last.byteOffset + length <= last.buffer.byteLength) {
-      const merged = new Uint8Array(last.buffer, last.byteOffset, length);
-      merged.set(part, last.length);
-      waiting.last = merged;
-      return true;
-    }
-
-    // Otherwise, a small part starts a new shared buffer, and a large part is queued without copying.
-    if (part.length <= smallBytes) {
-      const bytes = Math.min(sharedBytes.max, 2 * (this.#shared?.byteLength ?? 0));
-      this.#shared = new ArrayBuffer(Math.max(sharedBytes.min, part.length, bytes));
-      new Uint8Array(this.#shared).set(part);
-      waiting.push(new Uint8Array(this.#shared, 0, part.length));
-    } else waiting.push(part);
-    return false;
-  }
-
-  get hasWaiting(): boolean {
-    return this.#waiting?.first !== undefined;
-  }
-
   /** Removes and returns up to `bytesMax` of waiting data, which the connection sends as one DATA frame. */
   takeWaiting(bytesMax: number): readonly Uint8Array[] {
-    const taken: Uint8Array[] = [];
-    let [room, freed] = [bytesMax, 0];
-    const waiting = this.#waiting ?? new Queue();
-    for (let { first } = waiting; first !== undefined && room > 0; { first } = waiting) {
-      const part = first.subarray(0, room);
-      taken.push(part);
-      room -= part.length;
-      freed += part.length;
-      if (part.length < first.length) waiting.first = first.subarray(part.length);
-      else {
-        waiting.shift();
-        freed += partBytes;
-      }
-    }
-    this.#free(freed);
-    if (!this.hasWaiting) {
-      this.#waiting = undefined;
-      this.#shared = undefined;
-    }
-    this.#stuckChecks = 0;
-    return taken;
+    const parts = this.#waiting?.take(bytesMax) ?? [];
+    if (!this.hasWaiting) this.#waiting = undefined;
+    return parts;
   }
 
-  /** Counts one check, and returns true if the waiting data has made no progress for more than `times` checks. */
-  isStuck(times: number): boolean {
-    return this.hasWaiting && ++this.#stuckChecks > times;
+  /** Counts one check, and returns true if the waiting data has made no progress for more than `checksMax` checks. */
+  checkStuck(checksMax: number): boolean {
+    return this.#waiting?.isEmpty === false && this.#waiting.countCheck() > checksMax;
   }
 
   /** Called by the connection when no more data is waiting. */
   drained(): void {
-    if (this.#trailers !== undefined) this.#host.headers(this, this.#trailers, /* isLast */ true);
-    else if (this.#wantsDrain) {
-      this.#wantsDrain = false;
+    if (this.#phase === 'ending') this.#host.headers(this, this.#trailers, /* isLast */ true);
+    else if (this.#phase === 'blocked') {
+      this.#phase = 'open';
       this.handlers?.onDrain();
     }
   }
 
-  /** Called by the connection when the stream has ended for any reason. Frees the stream's memory. */
+  /** Called once by the connection, when the stream has ended for any reason. Frees the stream's memory. */
   close(): void {
-    this.isOver = true;
+    this.#phase = 'closed';
+    this.#waiting?.discard();
     this.#waiting = undefined;
-    this.#free(this.#chargedBytes);
-  }
-
-  #free(bytes: number): void {
-    this.#chargedBytes -= bytes;
-    this.#host.memory.free(bytes);
-  }
-}
-
-/** A FIFO queue whose `shift` takes amortized constant time. `Array.shift` takes linear time on a long array. */
-export class Queue<Item> {
-  #items: (Item | undefined)[];
-  /** The index of the first item. `shift` removes the empty slots before it once they make up half of the array. */
-  #start = 0;
-
-  constructor(...items: Item[]) {
-    this.#items = items;
-  }
-
-  get first(): Item | undefined {
-    return this.#items[this.#start];
-  }
-
-  set first(item: Item) {
-    this.#items[this.#start] = item;
-  }
-
-  get last(): Item | undefined {
-    return this.#items.at(-1);
-  }
-
-  set last(item: Item) {
-    this.#items[this.#items.length - 1] = item;
-  }
-
-  push(item: Item): void {
-    this.#items.push(item);
-  }
-
-  shift(): void {
-    this.#items[this.#start++] = undefined;
-    if (this.#start * 2 < this.#items.length) return;
-    this.#items.splice(0, this.#start);
-    this.#start = 0;
-  }
-}
-
-/** The budget in bytes for the requests and responses of all clients of a server. */
-export interface MemoryPool {
-  used: number;
-  readonly max: number;
-}
-
-/**
- * One connection's share of the pool. A request for memory is granted only if the resulting share is no larger than
- * what is currently free, which leaves room for others. With a pool of 100 MB, a share that grows in small steps stops
- * at about 50 MB, and a second share then stops at about 25 MB.
- */
-export class MemoryShare {
-  readonly #pool: MemoryPool;
-  #usedBytes = 0;
-
-  constructor(pool: MemoryPool) {
-    this.#pool = pool;
-  }
-
-  /** Whether `take(bytes)` would succeed. */
-  has(bytes: number): boolean {
-    const { used, max } = this.#pool;
-    return this.#usedBytes + bytes <= max - used;
-  }
-
-  /** Charges `bytes` to the share. Returns false, and charges nothing, if the share would become too large. */
-  take(bytes: number): boolean {
-    if (!this.has(bytes)) return false;
-    this.#usedBytes += bytes;
-    this.#pool.used += bytes;
-    return true;
-  }
-
-  free(bytes: number): void {
-    this.#usedBytes -= bytes;
-    this.#pool.used -= bytes;
+    this.#host.memory.free(this.#headerBytes);
   }
 }

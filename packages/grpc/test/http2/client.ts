@@ -1,6 +1,7 @@
 // A client that sends frames to `Http2Connection` and reads those that come back.
 import { Http2Connection } from '../../src/http2/connection.ts';
-import type { Http2Stream, MemoryPool, StreamHandlers } from '../../src/http2/stream.ts';
+import type { MemoryPool } from '../../src/http2/memory.ts';
+import type { Http2Stream, StreamHandlers } from '../../src/http2/stream.ts';
 
 export const types = {
   data: 0,
