@@ -24,3 +24,28 @@ test.each([0, 1, 2])('an abort after %i lines of a complete response does not cr
   await sleep(100);
   expect(uncaught).toEqual([]);
 });
+
+test('a long request reports its connection, and the progress that the server sees for its attempt', async () => {
+  let attempt: unknown;
+  let respond = (): void => {};
+  const server = createServer((request, response) => {
+    const id = request.headers['grp-attempt'];
+    if (request.url === '/v1/kv/status') return void response.end(JSON.stringify({ advances: id === attempt }));
+    attempt = id ?? 'none';
+    request.resume();
+    respond = () => void response.end(`${request.headers.authorization} ${String(request.headers['grp-position'])}\n`);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  let connections = 0;
+  const options = {
+    signal: AbortSignal.timeout(10_000),
+    position: 7,
+    onConnect: () => void connections++,
+    onProgress: () => respond(),
+  };
+  const lines = await httpTransport({ token: 'secret\n' }).post(address, '/', { value: 'x'.repeat(20_000) }, options);
+  expect([await Array.fromAsync(lines), connections]).toEqual([['Bearer secret 7\n'], 1]);
+});

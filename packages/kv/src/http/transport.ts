@@ -3,36 +3,28 @@
 // `httpTransport` is the default implementation on `node:http` and `node:https`. For its own transport, `connectKv`
 // also gets a function that posts bytes (binary.ts).
 //
-// `httpTransport` also reports progress while a large request or response is being transferred, so that the client does
-// not mistake a slow link for a dead server. For a response, it counts the bytes that arrive. A long request gets a
-// random "attempt" id, with which the transport polls the server's status until the response begins. See
-// docs/adr/0038-progress-is-not-silence.md.
+// credentials.ts provides the token and the TLS options, and progress.ts reports the progress of long transfers.
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { SecureContextOptions } from 'node:tls';
-import { GrpError, systemClock, type ErrorKind } from '@grp/core';
-import { TokenFile } from '@grp/core/internal/text';
+import { GrpError, type ErrorKind } from '@grp/core';
 import {
-  httpStatuses,
-  problemOf,
-  sleep,
   checkOptions,
   checkValue,
   guarded,
   httpModule,
+  httpStatuses,
   is,
+  isStoreName,
+  joined,
   secret,
   warn,
   type OptionChecks,
-  Arrival,
-  isStoreName,
-  joined,
-  causeText,
-  requireEncryption,
 } from '@grp/core/internal';
 import { isKvErrorCode, kvError } from '../errors.ts';
 import { binaryType } from './binary.ts';
-import { KeyFile } from './key-file.ts';
+import { Credentials, type Tls } from './credentials.ts';
 import { linesOf, responseLines } from './lines.ts';
+import { pollProgress, reportBytes } from './progress.ts';
 
 /** The options of one request through a `KvTransport`. */
 export interface TransportOptions {
@@ -73,9 +65,6 @@ export type PostBytes = (
   body: Uint8Array,
   options: TransportOptions,
 ) => Promise<Uint8Array>;
-
-/** The body of a request: the text of its JSON, or its bytes. */
-type Body = string | Uint8Array;
 
 /** The options of `httpTransport`. */
 export interface HttpTransportOptions {
@@ -121,9 +110,6 @@ const requestChecks = {
  * costs hardly more than polling.
  */
 const longBodyLength = 16_384;
-const pollMs = 300;
-/** The characters that Node.js accepts in a header value. */
-const headerValue = /^[\t\x20-\x7e\x80-\xff]*$/;
 
 /**
  * Creates the default transport of `connectKv`, which uses keep-alive connections.
@@ -142,93 +128,96 @@ export function defaultTransport(given: HttpTransportOptions): {
   readonly transport: KvTransport;
   readonly postBytes: PostBytes;
 } {
-  const request = requester(given);
+  const { errorOf = refusalOf, ...login } = checkOptions('httpTransport', given, transportChecks);
+  const credentials = new Credentials(login);
+  const ask = (request: Request): Promise<Response> =>
+    credentials.withTls(request.server, (tls) => send({ credentials, tls, errorOf }, request));
   return {
     transport: {
       async post(server, path, body, options) {
         if (body !== undefined) checkValue('httpTransport', 'the body', body, bodyCheck);
-        return linesIn(await request(server, path, options, JSON.stringify(body)));
+        return linesIn(await ask({ server, path, options, body: JSON.stringify(body) }));
       },
-      get: async (server, path, options) => linesIn(await request(server, path, options)),
+      get: async (server, path, options) => linesIn(await ask({ server, path, options })),
     },
-    postBytes: async (server, path, body, options) => bytesIn(await request(server, path, options, body)),
+    postBytes: async (server, path, body, options) => bytesIn(await ask({ server, path, options, body })),
   };
 }
 
-/** Sends a POST if there is a `body`, and otherwise a GET. Rejects unless the response has status 200. */
-type Requester = (server: string, path: string, options: TransportOptions, body?: Body) => Promise<Response>;
+interface Request {
+  readonly server: string;
+  readonly path: string;
+  readonly options: TransportOptions;
+  /** The text of the JSON, or the bytes, of a POST. A request without a body is a GET. */
+  readonly body?: string | Uint8Array;
+  /** A long request gets a random "attempt" id. A progress poll sends the id of the request that it asks about. */
+  readonly polledAttempt?: string | undefined;
+}
 
-/** @throws GrpError KV_OPTION_INVALID */
-function requester(given: HttpTransportOptions): Requester {
-  const { errorOf = refusalOf, insecure, ...login } = checkOptions('httpTransport', given, transportChecks);
-  const keyFile = openKeyFile(login);
-  const tokenFile = openTokenFile(login);
-  // A token that was read from a file often ends with a line break.
-  const fixedToken = login.token?.toString().trimEnd();
+/** What a request shares with its retry and its progress polls. */
+interface Sender {
+  readonly credentials: Credentials;
+  readonly tls: Tls;
+  readonly errorOf: NonNullable<HttpTransportOptions['errorOf']>;
+}
 
-  // `polledAttempt` is set only for a progress poll, and is the id of the long request that the poll asks about.
-  const send = (
-    tls: NonNullable<HttpTransportOptions['tls']>,
-    server: string,
-    path: string,
-    requestOptions: TransportOptions,
-    body?: Body,
-    polledAttempt?: string,
-  ): Promise<Response> =>
-    new Promise<Response>((resolve, reject) => {
-      checkValue('httpTransport', 'the server', server, serverCheck);
-      checkValue('httpTransport', 'the path', path, is.string);
-      const {
-        signal,
-        timeoutMs = Infinity,
-        onConnect,
-        onProgress,
-        storeId,
-        position,
-      } = checkOptions('httpTransport', requestOptions, requestChecks);
-      const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
-      const token = tokenFile?.token ?? fixedToken;
-      if (token !== undefined && !headerValue.test(token)) throw invalidToken();
-      if (token !== undefined && tls === false) refusePlainToken(server, insecure);
+/** Sends a request. Rejects unless the response has status 200. */
+function send(sender: Sender, unchecked: Request): Promise<Response> {
+  const { credentials, tls, errorOf } = sender;
+  return new Promise((resolve, reject) => {
+    const request = checkRequest(unchecked);
+    const { server, path, body, options } = request;
+    const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
+    const token = credentials.tokenFor(server);
 
-      const reportProgress = onProgress && guarded(warn, 'onProgress', onProgress);
-      const isLong = reportProgress !== undefined && (body?.length ?? 0) >= longBodyLength;
-      const attempt = isLong ? crypto.randomUUID() : polledAttempt;
-      const headers = headersOf({ attempt, body, token, storeId, position, timeoutMs });
-      const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
+    // `guarded` turns an error in the application's callback into a warning.
+    const onProgress = options.onProgress && guarded(warn, 'onProgress', options.onProgress);
+    const isLong = onProgress !== undefined && (body?.length ?? 0) >= longBodyLength;
+    const attempt = isLong ? crypto.randomUUID() : request.polledAttempt;
+    const headers = headersOf(request, { attempt, token });
+    const method = body === undefined ? 'GET' : 'POST';
 
-      const sent = httpModule(url).request(url, options, (response) => {
-        const { statusCode = 0 } = response;
-        if (statusCode === 200) resolve({ response, onBytes: reportProgress && reportBytes(reportProgress) });
-        else if (statusCode === 401 && tokenFile?.renew(token) === true) {
-          // The file now has a different token, so retry with that.
-          response.resume();
-          resolve(send(tls, server, path, requestOptions, body, polledAttempt));
-        } else {
-          jsonFrom(linesOf(response))
-            .catch(() => undefined)
-            .then((refusal) => reject(errorOf(statusCode, refusal, url)))
-            .catch(reject);
-        }
-      });
-      sent.on('error', reject);
-
-      // Report the connection and the progress of the upload. `guarded` turns a callback's error into a warning.
-      if (onConnect !== undefined) {
-        const notify = guarded(warn, 'onConnect', onConnect);
-        sent.once('socket', (socket) => (socket.connecting ? socket.once('connect', notify) : notify()));
+    const onResponse = (response: IncomingMessage): void => {
+      const { statusCode = 0 } = response;
+      if (statusCode === 200) resolve({ response, onBytes: onProgress && reportBytes(onProgress) });
+      else if (statusCode === 401 && credentials.renewToken(token)) {
+        response.resume();
+        resolve(send(sender, unchecked));
+      } else {
+        jsonFrom(linesOf(response))
+          .catch(() => undefined)
+          .then((refusal) => reject(errorOf(statusCode, refusal, url)))
+          .catch(reject);
       }
-      if (isLong) {
-        const askStatus = (stopPolling: AbortSignal) =>
-          send(tls, server, '/v1/kv/status', { signal: stopPolling }, undefined, attempt).then(linesIn);
-        void pollProgress(sent, askStatus, reportProgress);
-      }
-      sent.end(body);
-    });
-  return (server, path, options, body) =>
-    keyFile === undefined
-      ? send(login.tls ?? false, server, path, options, body)
-      : keyFile.use(server, (tls) => send(tls, server, path, options, body));
+    };
+    const httpOptions = { method, headers, signal: options.signal, ...(tls !== true && tls) };
+    const sent = httpModule(url).request(url, httpOptions, onResponse);
+    sent.on('error', reject);
+    if (options.onConnect !== undefined) whenConnected(sent, guarded(warn, 'onConnect', options.onConnect));
+    if (isLong) void pollProgress(sent, (signal) => askStatus(sender, server, attempt, signal), onProgress);
+    sent.end(body);
+  });
+}
+
+function checkRequest(request: Request): Request {
+  checkValue('httpTransport', 'the server', request.server, serverCheck);
+  checkValue('httpTransport', 'the path', request.path, is.string);
+  return { ...request, options: checkOptions('httpTransport', request.options, requestChecks) };
+}
+
+function whenConnected(sent: ClientRequest, onConnect: () => void): void {
+  sent.once('socket', (socket) => (socket.connecting ? socket.once('connect', onConnect) : onConnect()));
+}
+
+function askStatus(
+  sender: Sender,
+  server: string,
+  polledAttempt: string | undefined,
+  signal: AbortSignal,
+): Promise<object> {
+  return send(sender, { server, path: '/v1/kv/status', options: { signal }, polledAttempt })
+    .then(linesIn)
+    .then(jsonFrom);
 }
 
 /** A response with status 200, whose body has not been read yet. */
@@ -257,37 +246,10 @@ async function bytesIn({ response, onBytes }: Response): Promise<Uint8Array> {
   return joined(chunks);
 }
 
-/**
- * Throws if the token would travel to another host unencrypted. The server may be one that the client has learnt, so
- * this throws a plain `Error`, after which the client goes on with its other servers.
- */
-function refusePlainToken(address: string, insecure: boolean | undefined): void {
-  try {
-    requireEncryption({ address, secret: 'token', insecure });
-  } catch (cause) {
-    throw new Error(causeText(cause), { cause });
-  }
-}
-
-/** @throws GrpError KV_OPTION_INVALID */
-function openKeyFile({ keyFile, token, tokenFile, tls }: HttpTransportOptions): KeyFile | undefined {
-  if (keyFile === undefined) return undefined;
-  if (token === undefined && tokenFile === undefined && (tls ?? true) === true) return new KeyFile(keyFile);
-  const problem = 'it gives the client TLS and all rights, so leave out token, tokenFile and tls';
-  throw kvError('KV_OPTION_INVALID', { context: { option: 'keyFile', problem } });
-}
-
-interface HeaderValues {
-  /** The id with which the client asks about the progress of a long request. */
-  readonly attempt: string | undefined;
-  readonly body: Body | undefined;
-  readonly token: string | undefined;
-  readonly storeId: string | undefined;
-  readonly position: number | undefined;
-  readonly timeoutMs: number;
-}
-
-function headersOf({ attempt, body, token, storeId, position, timeoutMs }: HeaderValues): Record<string, string> {
+function headersOf(
+  { body, options: { storeId, position, timeoutMs = Infinity } }: Request,
+  { attempt, token }: { readonly attempt: string | undefined; readonly token: string | undefined },
+): Record<string, string> {
   return {
     ...(attempt !== undefined && { 'grp-attempt': attempt }),
     ...(body !== undefined && { 'content-type': typeof body === 'string' ? 'application/json' : binaryType }),
@@ -296,61 +258,6 @@ function headersOf({ attempt, body, token, storeId, position, timeoutMs }: Heade
     ...(position !== undefined && { 'grp-position': `${position}` }),
     ...(timeoutMs < Infinity && { 'grp-timeout-ms': `${Math.max(1, Math.ceil(timeoutMs))}` }),
   };
-}
-
-/** Returns a listener for received bytes, which calls `onProgress` as they arrive. `Arrival` throttles the calls. */
-function reportBytes(onProgress: () => void): (count: number) => void {
-  const arrival = new Arrival();
-  return (count) => void (arrival.advances(count, performance.now()) && onProgress());
-}
-
-/**
- * Polls the server's status to learn whether a long request is making progress, until its response begins. The client
- * cannot see this itself, because the kernel accepts the bytes long before it sends them.
- *
- * Interim (1xx) responses would be simpler, but some proxies mistake them for final responses. Polling stops if the
- * status does not report progress at all.
- */
-async function pollProgress(
-  sent: ClientRequest,
-  askStatus: (signal: AbortSignal) => Promise<AsyncIterable<string>>,
-  onProgress: () => void,
-): Promise<void> {
-  const stopPolling = new AbortController();
-  for (const event of ['response', 'close']) sent.once(event, () => stopPolling.abort('the request has ended'));
-
-  const clock = systemClock();
-  for (;;) {
-    await sleep(clock, pollMs, stopPolling.signal);
-    if (stopPolling.signal.aborted) return;
-    // A failed poll just ends the polling. The long request itself will report any problem with the server.
-    const status = await askStatus(stopPolling.signal)
-      .then(jsonFrom)
-      .catch(() => undefined);
-    // `advances` says whether the request with this attempt id is making progress at the server.
-    const { advances } = (status ?? {}) as { readonly advances?: boolean };
-    if (advances === undefined) return;
-    if (advances) onProgress();
-  }
-}
-
-function invalidToken(): GrpError {
-  const problem = 'it has several lines, or a character that HTTP does not allow. For a file of tokens, use tokenFile';
-  return kvError('KV_OPTION_INVALID', { context: { option: 'token', problem } });
-}
-
-/** @throws GrpError KV_OPTION_INVALID */
-function openTokenFile({ token, tokenFile }: HttpTransportOptions): TokenFile | undefined {
-  if (tokenFile === undefined) return undefined;
-  const invalid = (problem: string): Error =>
-    kvError('KV_OPTION_INVALID', { context: { option: 'tokenFile', problem } });
-  if (token !== undefined) throw invalid('give only one of token and tokenFile');
-  try {
-    return new TokenFile(tokenFile);
-  } catch (cause) {
-    // The path is not shown, because it may be a token that was given by mistake.
-    throw invalid(`the file cannot be read: ${problemOf(cause)}`);
-  }
 }
 
 /** The default `errorOf`. It rebuilds the node's GrpError from an error response. */
