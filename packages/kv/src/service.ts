@@ -2,8 +2,8 @@
 // to `KvService`, which connects them to the replicated log (normally Raft) and to this server's replica (`KvMachine`).
 //
 // - A write is encoded as a command and proposed to the log, and every server applies it once it is committed. While
-//   there is no leader, the service retries. Each log entry of a client's write carries a request id, so that a retry
-//   is not applied twice. Concurrent writes usually share an entry (batcher.ts).
+//   there is no leader, the service retries (retrying-log.ts). Each log entry of a client's write carries a request id,
+//   so that a retry is not applied twice. Concurrent writes usually share an entry (batcher.ts).
 // - A read is served from the local replica. By default it first waits at a read barrier until the replica has
 //   everything that was committed before the read began, which makes it linearizable (ReadIndex, Ongaro 2014, §6.4). A
 //   `serializable` read, in etcd's terms, skips the barrier and may return stale data.
@@ -14,16 +14,13 @@
 //
 // The service also starts the background tasks that expire leases (lease-keeper.ts), remove leases that were made for
 // one key and have lost it (lease-releaser.ts), and keep revisions increasing after data loss (clock-revisions.ts).
-import { GrpError, systemRandom, type Clock, type Millis, type Random } from '@grp/core';
+import { systemRandom, type Clock, type Random } from '@grp/core';
 import {
   sharedAbortController,
   shareSignal,
   checkOptions,
-  detached,
   is,
-  mayRetry,
   required,
-  retryUntil,
   smallRequestBytes,
   type OptionChecks,
   encodeShape,
@@ -61,11 +58,12 @@ import type { KvMachine } from './kv-machine.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 import { LeaseReleaser } from './lease-releaser.ts';
 import { newLeaseId } from './leases.ts';
-import { PositionedLog, type Attempts } from './positioned-log.ts';
 import { keyValueOf, readRange } from './reads.ts';
+import { RetryingLog } from './retrying-log.ts';
 import { kvServiceConfig, type KvServiceConfig } from './config.ts';
 import { sizeOf, type Store, type Version } from './store.ts';
-import { largestTxn, refusedTxn, sizeOfCommand, sizeOfTxn, txnRefusal, type TxnSize } from './txn-size.ts';
+import { TxnGuard } from './txn-guard.ts';
+import { sizeOfTxn, type TxnSize } from './txn-size.ts';
 import { Watchers, type Watcher } from './watchers.ts';
 
 /** The options of a server of the store. */
@@ -107,22 +105,15 @@ export class KvService implements KvBackend {
   readonly leaseRoute: () => Promise<LeaseRoute | undefined>;
   readonly #machine: KvMachine;
   readonly #log: ReplicatedLog;
-  /** Proposes writes to `#log` together with a committed log index. The getter `position` explains why. */
-  readonly #writes: PositionedLog;
-  readonly #clock: Clock;
+  readonly #retryingLog: RetryingLog;
+  readonly #txnGuard: TxnGuard;
   readonly #random: Random;
   readonly #config: KvServiceConfig;
   readonly #leaseKeeper: LeaseKeeper;
   readonly #leaseReleaser: LeaseReleaser;
   readonly #watchers: Watchers;
   readonly #batcher: Batcher;
-  /** Moves the revision to the leader's clock, once in the store's life. Undefined without `clockRevisions`. */
-  readonly #clockStart: ClockStart | undefined;
-  /** Skips the revisions of writes that this server may have dropped with the damaged tail of its log. */
-  readonly #droppedRevisions: DroppedRevisions;
   readonly #closing = sharedAbortController();
-  /** The shared read barrier that is scheduled but has not started yet, so that more reads can still join it. */
-  #nextBarrier: Promise<void> | undefined;
 
   constructor(options: KvServiceOptions) {
     const checked = checkOptions('new KvService', options, serviceChecks);
@@ -130,29 +121,31 @@ export class KvService implements KvBackend {
     this.leaseRoute = leaseRoute ?? (async () => undefined);
     this.#machine = machine;
     this.#log = log;
-    this.#writes = new PositionedLog(log);
-    this.#clock = clock;
     this.#random = random;
     this.#config = kvServiceConfig.resolve(config);
+    const closed = this.#closing.signal;
+
+    // Writes wait while the store's revision still has to jump ahead (clock-revisions.ts).
+    const storeOf = (): Store => this.store;
+    const clockStart = clockRevisions === true ? new ClockStart(log, storeOf) : undefined;
+    const droppedRevisions = new DroppedRevisions(log, storeOf, () => machine.level);
+    const writeObstacle = (): string | undefined => clockStart?.obstacle ?? droppedRevisions.obstacle;
+
+    this.#retryingLog = new RetryingLog(log, { clock, config: this.#config, closed, writeObstacle });
+    this.#txnGuard = new TxnGuard(machine, (readOptions) => this.barrier(readOptions));
     this.#batcher = new Batcher({
       clock,
-      propose: async (command) => this.#propose(command, {}, { hasCallersId: false }),
+      propose: async (command) => this.#retryingLog.propose(command, {}, { hasCallersId: false }),
       newRequestId: () => this.newRequestId(),
       entryBytesMax: this.#config.commandBytesMax - batchHeadBytes,
       waitingBytesMax: this.#config.waitingBytesMax,
     });
 
-    this.#clockStart = clockRevisions === true ? new ClockStart(log, () => this.store) : undefined;
-    void this.#clockStart?.run(clock, this.#closing.signal);
-    this.#droppedRevisions = new DroppedRevisions(
-      log,
-      () => this.store,
-      () => machine.level,
-    );
-    void this.#droppedRevisions.run(clock, this.#closing.signal);
-    // Watchers call this function before they read. `differs` means that this replica has diverged from the majority.
+    void clockStart?.run(clock, closed);
+    void droppedRevisions.run(clock, closed);
     this.#watchers = new Watchers(machine, this.#config.watchersMax, () => {
-      if (log.differs?.() === true) throw this.#unavailable();
+      const refusal = this.#retryingLog.divergenceError();
+      if (refusal !== undefined) throw refusal;
     });
     this.#leaseReleaser = new LeaseReleaser({ machine, log, clock });
     this.#leaseKeeper = new LeaseKeeper({
@@ -178,7 +171,7 @@ export class KvService implements KvBackend {
    * a write is so old that the store may have forgotten its request id, and refuses it rather than apply it twice.
    */
   get position(): number | undefined {
-    return this.#writes.position;
+    return this.#retryingLog.position;
   }
 
   /** This server's replica. Do not modify it or keep a reference, because restoring a snapshot replaces the object. */
@@ -225,7 +218,7 @@ export class KvService implements KvBackend {
     let command = codec.encodeCommand(request, needsOwnEntry ? (requestId ?? this.newRequestId()) : undefined);
     if (request.case === 'txn' && readsPartly(request.value)) command = codec.countingReturned(command);
     const bytes = needsOwnEntry
-      ? await this.#propose(command, options, { hasCallersId: requestId !== undefined })
+      ? await this.#retryingLog.propose(command, options, { hasCallersId: requestId !== undefined })
       : await this.#batcher.add(command, hasLongResult(request));
     return unwrapResult(bytes);
   }
@@ -239,38 +232,18 @@ export class KvService implements KvBackend {
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'its commands cannot be read' } });
     }
     // A small batch costs less to refuse in the log than the stand-in for a transaction would.
-    const checked = commands.length > smallRequestBytes ? await this.#withoutOversized(commands, options) : commands;
-    return this.#propose(checked, options, { hasCallersId: true });
-  }
-
-  /** Replaces each large transaction of a batch that exceeds the limits with a short one that gets the same error. */
-  async #withoutOversized(batch: Uint8Array, options: ReadOptions): Promise<Uint8Array> {
-    const commands: Uint8Array[] = [...(codec.commandsOfBatch(batch) ?? [])];
-    let isChanged = false;
-    for (const [at, command] of commands.entries()) {
-      const size = command.length > smallRequestBytes ? sizeOfCommand(command) : undefined;
-      if (size === undefined || (await this.#txnRefusal(size, options)) === undefined) continue;
-      commands[at] = codec.encodeCommand({ case: 'txn', value: refusedTxn(size, this.#machine.state.config) });
-      isChanged = true;
-    }
-    return isChanged ? codec.encodeBatch(commands, codec.requestIdOf(batch)) : batch;
+    const checked =
+      commands.length > smallRequestBytes ? await this.#txnGuard.replaceOversized(commands, options) : commands;
+    return this.#retryingLog.propose(checked, options, { hasCallersId: true });
   }
 
   /**
-   * Call this before you decode a transaction. Returns undefined if it is within the limits, so that the caller need not
-   * wait, and otherwise a promise that rejects unless the limits have just been raised.
+   * Call this before you decode a transaction. Returns undefined if it is within the limits, so that the caller need
+   * not wait, and otherwise a promise that rejects unless the limits have just been raised.
    * @throws GrpError KV_TXN_TOO_LONG, KV_TXN_TOO_DEEP, KV_UNAVAILABLE
    */
   checkTxnSize(size: TxnSize, options: ReadOptions = {}): Promise<void> | undefined {
-    if (txnRefusal(size, this.#machine.state.config) === undefined) return undefined;
-    return this.#txnRefusal(size, options).then((refusal) => refusal && Promise.reject(refusal));
-  }
-
-  async #txnRefusal(size: TxnSize, options: ReadOptions): Promise<Error | undefined> {
-    // The limits are in the log, so a replica that lags behind may not know yet that they were raised.
-    const mayBeAllowed = size.ops <= largestTxn.ops && size.depth <= largestTxn.depth;
-    if (mayBeAllowed && txnRefusal(size, this.#machine.state.config) !== undefined) await this.barrier(options);
-    return txnRefusal(size, this.#machine.state.config);
+    return this.#txnGuard.check(size, options);
   }
 
   /**
@@ -330,7 +303,7 @@ export class KvService implements KvBackend {
    * @throws GrpError as `execute`
    */
   mayRead({ serializable }: Pick<RangeRequest, 'serializable'>, options?: ReadOptions): Promise<void> {
-    return serializable ? this.#mustServe() : this.barrier(options);
+    return serializable ? this.#retryingLog.checkServing() : this.barrier(options);
   }
 
   /**
@@ -348,20 +321,8 @@ export class KvService implements KvBackend {
   }
 
   /** Resolves when this server's replica has everything that was acknowledged before the call. */
-  barrier({ signal, timeoutMs }: ReadOptions = {}): Promise<void> {
-    // A replica that has diverged from the majority must not be read. Fail immediately with KV_UNAVAILABLE, which makes
-    // the client switch to another server.
-    if (this.#log.differs?.() === true) return Promise.reject(this.#unavailable());
-    const begin = () =>
-      this.#retrying(() => this.#log.readBarrier(signal === undefined ? {} : { signal }), signal, timeoutMs);
-    if (signal !== undefined || timeoutMs !== undefined) return begin();
-    // Reads that arrive together share one barrier, which starts in a microtask. A read must not join a barrier that
-    // has already started, because it could then miss a write that was committed in between.
-    this.#nextBarrier ??= Promise.resolve().then(() => {
-      this.#nextBarrier = undefined;
-      return begin();
-    });
-    return this.#nextBarrier;
+  barrier(options?: ReadOptions): Promise<void> {
+    return this.#retryingLog.barrier(options);
   }
 
   /**
@@ -476,67 +437,6 @@ export class KvService implements KvBackend {
     this.#leaseKeeper.stop();
     this.#leaseReleaser.stop();
   }
-
-  /**
-   * Proposes a command as one log entry, with retries, and returns the encoded response. `hasCallersId` means that the
-   * caller chose the request id, and so may have sent the same command to other servers too.
-   */
-  #propose(
-    command: Uint8Array,
-    { signal, timeoutMs, position }: WriteOptions,
-    { hasCallersId }: { readonly hasCallersId: boolean },
-  ): Promise<Uint8Array> {
-    const { commandBytesMax } = this.#config;
-    if (command.length > commandBytesMax) {
-      throw kvError('KV_REQUEST_TOO_LARGE', { context: { bytes: command.length, max: commandBytesMax } });
-    }
-    const options = signal === undefined ? {} : { signal };
-    const attempts = this.#writes.begin(command, { hasCallersId, position });
-    const propose = (leftMs: Millis): Promise<Uint8Array> => {
-      // Hold writes back while the store's revision still has to jump ahead (clock-revisions.ts). The error is
-      // transient, so the write is retried.
-      const problem = this.#clockStart?.obstacle ?? this.#droppedRevisions.obstacle;
-      if (problem !== undefined) throw new GrpError({ code: 'KV_UNAVAILABLE', kind: 'no-quorum', message: problem });
-      return attempts.propose({ ...options, timeoutMs: leftMs });
-    };
-    return this.#retrying(propose, signal, timeoutMs, attempts);
-  }
-
-  /** Rejects with KV_UNAVAILABLE if this server does not accept requests, as while it replays its log. */
-  async #mustServe(): Promise<void> {
-    if (!this.#log.serving) throw this.#unavailable();
-  }
-
-  #unavailable(): GrpError {
-    return kvError('KV_UNAVAILABLE', { context: { problem: this.#log.notReady?.() ?? 'this server reads its log' } });
-  }
-
-  /**
-   * Calls `ask` until it succeeds, and retries after transient errors, such as a missing leader. Retrying a write is
-   * safe, because the state machine recognizes its request id.
-   * @param write the attempts of a write. Retries stop if the leader has refused it for good.
-   * @throws GrpError KV_UNAVAILABLE after `timeoutMs`, KV_CLOSED
-   */
-  #retrying<Value>(
-    ask: (leftMs: Millis) => Promise<Value>,
-    signal: AbortSignal | undefined,
-    timeoutMs = this.#config.timeoutMs,
-    write?: Attempts,
-  ): Promise<Value> {
-    const timedOut = (cause: GrpError): GrpError =>
-      kvError('KV_UNAVAILABLE', { context: { problem: this.#log.notReady?.() ?? cause.message }, cause });
-    const retriesAfter = (error: GrpError): boolean => write?.isRefused !== true && isTransient(error);
-    const retry = { clock: this.#clock, timeoutMs, backoffMs: this.#config.retryMs, signal, retriesAfter, timedOut };
-
-    const attempt = (waitedMs: Millis): Promise<Value> => {
-      signal?.throwIfAborted();
-      if (this.#closing.signal.aborted) throw kvError('KV_CLOSED');
-      return ask(Math.max(0, timeoutMs - waitedMs));
-    };
-    // The log may open a connection to the leader that later requests share. It must not inherit this request's async
-    // context.
-    return detached(() => retryUntil(retry, attempt));
-  }
 }
 
 /** Converts a change to an event of etcd's API. */
@@ -545,13 +445,4 @@ export function eventOf(change: Version, withPrevious = false): Event {
   const type = change.version === 0 ? eventTypes.delete : eventTypes.put;
   const prevKv = withPrevious && previous !== undefined && previous.version > 0 ? keyValueOf(previous) : undefined;
   return { type, kv: keyValueOf(change), prevKv };
-}
-
-/**
- * Whether an error of the log is worth a retry. A third-party log has error codes that `mayRetry` does not know, so
- * this also accepts the failures that `ReplicatedLog.propose` documents: conflicts and overload.
- */
-function isTransient(error: GrpError): boolean {
-  const isOverloaded = typeof error.context['retryAfterMs'] === 'number';
-  return isOverloaded || error.kind === 'conflict' || mayRetry(error, { isRepeatable: true });
 }
