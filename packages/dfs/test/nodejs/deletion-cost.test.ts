@@ -2,7 +2,7 @@
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { BlobStore } from '../../src/nodejs/store/blob-store.ts';
-import type { StoreState } from '../../src/nodejs/store/segments.ts';
+import type { StoreState } from '../../src/nodejs/store/store-state.ts';
 import { simulatedState } from './simulated-folder.ts';
 import { store } from './store-support.ts';
 

@@ -4,7 +4,7 @@ import type { Host } from '@grp/sim';
 import { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { storeConfig, type StoreConfig } from '../../src/nodejs/store/config.ts';
 import type { StoreFile, StoreFolder } from '../../src/nodejs/store/files.ts';
-import { StoreState } from '../../src/nodejs/store/segments.ts';
+import { StoreState } from '../../src/nodejs/store/store-state.ts';
 
 /** Small limits, so that segments fill up, are sealed and rewritten within a second. */
 const config = storeConfig.resolve({

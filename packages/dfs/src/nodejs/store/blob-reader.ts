@@ -24,7 +24,7 @@ import {
   recordKinds,
   type FoundHeader,
 } from './record.ts';
-import type { StoreState } from './segments.ts';
+import type { StoreState } from './store-state.ts';
 
 /** A frame as it was read from the disk, with its stored CRC. Whoever finally uses the content must verify the CRC. */
 export interface StoredFrame {

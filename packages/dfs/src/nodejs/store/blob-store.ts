@@ -11,7 +11,7 @@
 //
 // This file has the public API, and coordinates these parts:
 // - blob-writer.ts and blob-reader.ts transfer one blob, in frames of 1 MiB.
-// - segments.ts appends records, and has the `StoreState` that all parts share.
+// - store-state.ts has the state that all parts share. lane.ts appends records, and segments.ts tracks their files.
 // - blob-index.ts maps ids to records. recovery.ts rebuilds it at startup.
 // - compaction.ts frees the space of removed blobs, by copying the needed records out of a segment and deleting it.
 // - free-space.ts keeps blobs out of the "reserve", the disk space that is set aside for the metadata and for removals.
@@ -58,9 +58,10 @@ import { frameBytes, storeConfig, type StoreConfig } from './config.ts';
 import { codeOf, storeError } from './errors.ts';
 import { systemFolder } from './files.ts';
 import { KeptBlobs } from './kept-blobs.ts';
+import { Lane } from './lane.ts';
 import { formatSegmentName, largeFolder, largeName, largeNumber, parseSegmentName } from './record.ts';
 import { recover } from './recovery.ts';
-import { Lane, StoreState } from './segments.ts';
+import { StoreState } from './store-state.ts';
 
 /** Options of `openBlobStore`. */
 export interface OpenBlobStoreOptions extends OpenOptions {
@@ -279,7 +280,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     checkValue('store.create', 'blob', blob, isBlob);
     checkValue('store.create', 'epoch', epoch, isEpoch);
     checkValue('store.create', 'bytesHint', bytesHint, isCount);
-    this.#state.openLanes(); // opens nothing, but throws if the store is closed or has failed
+    this.#state.requireLanes();
     const claim = this.#state.space.claim(bytesHint);
     if (claim === undefined) throw dfsError('DFS_DISK_FULL', { context: { folder: this.folder } });
     const writer = new BlobWriter(this.#state, { blob, epoch, claim }, (done) => this.#onWritten(done));
@@ -341,7 +342,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
    */
   async open(blob: string, isAwaited = false): Promise<BlobReader> {
     for (let tries = 1; ; tries++) {
-      this.#state.openLanes();
+      this.#state.requireLanes();
       const located = this.#state.index.get(blob);
       const removed = located === undefined ? this.#kept.removed(blob) : undefined;
       if (removed !== undefined) return removed.open();
@@ -390,7 +391,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   /** Implements `remove`. It runs inside `inTurn`, which serializes the changes of one blob. */
   async #remove(blob: string, upToEpoch: number): Promise<boolean> {
     const state = this.#state;
-    state.openLanes();
+    state.requireLanes();
     const stored = this.find(blob);
     // If the content must stay readable (see `keep`), open it while the index still has it.
     const reader = stored && this.#kept.wants(stored) ? await this.open(blob).catch(() => undefined) : undefined;
@@ -434,7 +435,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
         state.segments.account(located.segment, { live: located.recordBytes });
         for (const segment of shadows) state.index.shadow(blob, segment);
       }
-      throw state.told(cause);
+      throw state.convertError(cause);
     }
 
     await freeFile();
@@ -510,7 +511,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   /** Implements `checkFiles`. The lanes stop appending to lost segments, and the compaction then rewrites them. */
   async #copyLost(): Promise<void> {
     const state = this.#state;
-    const { small, bulk } = state.openLanes();
+    const { small, bulk } = state.requireLanes();
     const { segments, logger, folder } = state;
     if (this.#compaction.isStopped) return; // the store is being closed or wiped
     try {
@@ -523,12 +524,12 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       if (!segments.all().some(({ isLost }) => isLost)) return;
       await Promise.all([small.leaveLost(), bulk.leaveLost()]);
     } catch (cause) {
-      throw state.told(cause);
+      throw state.convertError(cause);
     }
 
     this.#compaction.start();
     await this.#compaction.idle();
-    state.openLanes();
+    state.requireLanes();
     if (segments.all().some(({ isLost }) => isLost)) throw this.#compaction.problem ?? dfsError('DFS_BUSY');
   }
 
@@ -573,7 +574,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
 
   async #wipe(): Promise<void> {
     const state = this.#state;
-    const lanes = state.openLanes();
+    const lanes = state.requireLanes();
     // A writer that is already finishing cannot be aborted. It fails when it sees the new generation.
     state.generation++;
     await Promise.all([...this.#writers].map((writer) => writer.abort()));

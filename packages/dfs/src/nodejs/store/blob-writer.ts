@@ -24,7 +24,7 @@ import type { StoreFile } from './files.ts';
 import type { Frame, FrameBuffer } from './frame-buffers.ts';
 import type { Claim } from './free-space.ts';
 import { encodeCrcs, largeFolder, largeName, recordKinds, type RecordHeader } from './record.ts';
-import type { StoreState } from './segments.ts';
+import type { StoreState } from './store-state.ts';
 
 /**
  * What the header of a record says about the content. If the content is in the record, `table` has the CRC of each
@@ -112,7 +112,7 @@ export class BlobWriter {
     try {
       await Promise.all(frames.map((frame) => large.write(frame).finally(frame.onFree)));
     } catch (cause) {
-      throw this.#state.told(cause);
+      throw this.#state.convertError(cause);
     }
     this.#claim.written(frames.reduce((sum, { bytes }) => sum + bytes, 0));
   }
@@ -180,7 +180,7 @@ export class BlobWriter {
     try {
       tableCrc = await large.finish();
     } catch (cause) {
-      throw this.#state.told(cause);
+      throw this.#state.convertError(cause);
     }
     const content = { kind: recordKinds.large, sha256, table: [tableCrc], of: large.number };
     await this.#state.inTurn(this.blob, () => this.#appendRecord(content, []));
@@ -207,7 +207,7 @@ export class BlobWriter {
   ): Promise<void> {
     this.#assertPhase('finishing');
     // The store has two series of segments, called lanes: one for small records, and one for bulk content.
-    const { small, bulk } = this.#state.openLanes();
+    const { small, bulk } = this.#state.requireLanes();
     const header = this.#nextHeader(content);
     const lane = header.payloadBytes <= this.#state.config.smallBlobBytesMax ? small : bulk;
 
@@ -215,7 +215,7 @@ export class BlobWriter {
     try {
       location = await lane.append(header, payload, buffers);
     } catch (cause) {
-      throw this.#state.told(cause);
+      throw this.#state.convertError(cause);
     }
     this.#assertPhase('finishing'); // if the store was wiped meanwhile, the record is gone, too
     const replacedFile = noteStored(this.#state, header, location);
@@ -269,7 +269,7 @@ class LargeFileWriter {
   readonly #waiting: Frame[] = [];
 
   constructor(state: StoreState) {
-    this.number = ++state.number;
+    this.number = ++state.lastFileNumber;
     this.#state = state;
     this.#opening = this.#create();
     this.#opening.catch(() => {});

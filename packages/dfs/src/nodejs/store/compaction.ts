@@ -22,7 +22,8 @@ import type { Borrower, Loan } from './free-space.ts';
 import type { KeptBlobs } from './kept-blobs.ts';
 import { recordKinds } from './record.ts';
 import { readRecords, reportUnreadable, salvage, type FoundRecord } from './recovery.ts';
-import type { Segment, StoreState } from './segments.ts';
+import type { Segment } from './segments.ts';
+import type { StoreState } from './store-state.ts';
 
 /**
  * A record of `blob` in `segment` that the index does not point to. It is either the original of a record that was
@@ -210,7 +211,7 @@ export class Compaction implements Borrower {
         await this.#state.space.measure();
       } catch (cause) {
         // `told` stops the store if the disk has failed. If it is merely full, the next removal starts another attempt.
-        const error = this.#state.told(cause);
+        const error = this.#state.convertError(cause);
         this.problem = error;
         this.#failedAt = this.#state.folder.now();
         this.#state.logger.log('warn', 'dfs.compaction-failed', { problem: error.message });
@@ -221,7 +222,7 @@ export class Compaction implements Borrower {
 
   /** Seals a segment early. A full disk receives no more blobs, so its current segments would never fill up. */
   async #seal(segment: Segment): Promise<void> {
-    const { small, bulk } = this.#state.openLanes();
+    const { small, bulk } = this.#state.requireLanes();
     await Promise.all([small, bulk].map((lane) => lane.leave((one) => one === segment)));
   }
 
@@ -279,7 +280,7 @@ export class Compaction implements Borrower {
     if (header.kind === recordKinds.removed) {
       // A removal record is needed only while the segment that it names (`of`) exists.
       if (header.of === number || state.segments.get(header.of) === undefined) return;
-      const { segment: to, recordBytes: size } = await state.openLanes().small.append(header, []);
+      const { segment: to, recordBytes: size } = await state.requireLanes().small.append(header, []);
       state.segments.account(to, { total: size, removal: size });
       return;
     }
@@ -290,7 +291,7 @@ export class Compaction implements Borrower {
       return located?.segment === number && located.offset === offset;
     };
     if (!isHere()) return;
-    const { small, bulk } = state.openLanes();
+    const { small, bulk } = state.requireLanes();
     const lane = header.payloadBytes <= state.config.smallBlobBytesMax ? small : bulk;
     if (this.loan !== undefined) this.loan.bytes += header.payloadBytes;
     // The content is copied with its CRCs and is not verified. If it is corrupt, a later read detects that.

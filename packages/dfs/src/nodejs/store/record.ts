@@ -1,4 +1,4 @@
-// The on-disk format of the blob store: its records and the names of its files. segments.ts writes this format, and
+// The on-disk format of the blob store: its records and the names of its files. lane.ts writes this format, and
 // recovery.ts reads it. The section "Disk" of PROTOCOL.md lists the byte offsets. Numbers are little-endian.
 //
 // A "blob" is the content of one file version. It is checksummed in "frames" of 1 MiB. The store appends records to

@@ -49,7 +49,7 @@ import {
   type SealEntry,
   type SegmentName,
 } from './record.ts';
-import type { StoreState } from './segments.ts';
+import type { StoreState } from './store-state.ts';
 
 export interface Recovery {
   /**
@@ -246,7 +246,7 @@ function replay({ index, segments }: StoreState, replayed: ReplayState, entry: S
 async function readSegment(state: StoreState, name: SegmentName, doubtful: Set<number>) {
   const segment = state.segments.add(name);
   // Segments and large files are numbered from one counter, which must end up at the highest number in use.
-  state.number = Math.max(state.number, name.number);
+  state.lastFileNumber = Math.max(state.lastFileNumber, name.number);
   const scanned = await state.segments.use(name.number, async (file) => {
     const salvaged = await salvage(file);
     const listing = await scan(salvaged, name.salt);
@@ -308,7 +308,7 @@ async function removeUnfinished(state: StoreState, wanted: ReadonlySet<number>, 
   for (const name of await state.folder.list(largeFolder)) {
     const number = largeNumber(name);
     if (number === undefined) continue;
-    state.number = Math.max(state.number, number);
+    state.lastFileNumber = Math.max(state.lastFileNumber, number);
     if (wanted.has(number)) continue;
     if (!named.has(number) && (await seemsFinished(state, largeName(number)))) unnamed.push(largeName(number));
     else await state.folder.remove(largeName(number));
