@@ -19,8 +19,9 @@ import type { Millis } from '@grp/core';
 import type { BlobRecord } from '../meta/records.ts';
 import type { BlobId, FileServer, ServerId } from '../model.ts';
 import type { CopyFinding, MasterContext, Proof } from './context.ts';
+import { weightOf } from './copy-limits.ts';
 import { isSameReplica, type CorruptionReport, type ReplicaAt } from './corruption.ts';
-import { backoffFactorMax, timeToCopy, weightOf, type Outcome, type Repair } from './repair.ts';
+import { backoffFactorMax, timeToCopy, type Outcome, type Repair } from './repair.ts';
 import { decide, type DropVerdict } from './rule.ts';
 
 /**

@@ -61,7 +61,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   #holdReports = new HoldReports();
   #drops = new Drops();
   #balancer = new Balancer();
-  #backlog = new Backlog(this.#balancer);
+  #backlog: Backlog;
   #purgeAt: Millis = 0;
 
   constructor(options: MasterOptions) {
@@ -70,6 +70,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.free = this.#context.free;
     this.#replicasDefault = options.service.replicasDefault ?? serviceConfig.defaults.replicasDefault;
     this.#repair = new Repair(options.config.repairBurstBytes);
+    this.#backlog = new Backlog({ repair: this.#repair, drops: this.#drops, balancer: this.#balancer });
   }
 
   /**
@@ -105,7 +106,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     const inProgress = copying - moves.copying + state.deletionCount - moves.deletions;
     const idle = isHealthy && inProgress + corruption.unverified.size + this.#absentSince.size === 0;
     // A server that the repair is still refilling looks as if it needed moves, so report none during a repair.
-    const isBalancerWaiting = !idle && this.#backlog.isRepairing(this.#context, this.#repair);
+    const isBalancerWaiting = !idle && this.#backlog.isRepairing(this.#context);
     const movesRemaining = isBalancerWaiting ? 0 : this.#balancer.remainingMoves(this.#context);
     return {
       idle,
@@ -166,7 +167,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#holdReports = new HoldReports();
     this.#drops = new Drops();
     this.#balancer = new Balancer();
-    this.#backlog = new Backlog(this.#balancer);
+    this.#backlog = new Backlog({ repair: this.#repair, drops: this.#drops, balancer: this.#balancer });
   }
 
   /**
@@ -251,7 +252,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#repair.step(context);
     this.#deletions.step(context);
     this.#drops.step(context, this.#repair);
-    this.#backlog.step(context, this.#repair, this.#drops);
+    this.#backlog.step(context);
 
     const { now, config } = context;
     if (now >= this.#purgeAt) {

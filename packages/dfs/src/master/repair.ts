@@ -2,19 +2,16 @@
 // content of a file version) at a time, with a verdict that lists possible sources and targets. `Repair` picks a source
 // and a target, tells the target to fetch the blob, and then has the log record the target as a new holder.
 //
-// Many copies run concurrently, within three limits: copies per server, copies in the whole store, and a token bucket
-// of bytes. While a missing replica is being copied, no copy starts that would only improve the zones or the balance.
+// Many copies run concurrently, within the limits of copy-limits.ts.
 //
 // A verdict's `need` says why the copy is made: a `replica` is missing, the replicas are in too few failure domains
 // (`zone`), or the balancer is moving one (`balance`). A "holder" is a server that has a replica according to the log,
 // and to "drop" a replica is to remove its holder. A server that is blamed for a failed or late copy is "avoided" for
 // `retryMs`.
 //
-// A copy is in one of three states:
-// - Running: it is in `#copies`. `onCopied` makes it stored, its deadline makes it late, and `onFailed` ends it.
-// - Late: it is in `#late` and is exempt from the limits, but the servers carry on with it. `onCopied` makes it stored.
-//   It ends with `onFailed`, or when `#late` overflows.
-// - Stored: it stays in the same map and has an `ack`. It ends when the log has recorded the new holder.
+// A copy has two phases. It is `copying` until the target acknowledges it (`onCopied`), and then `recording` until the
+// log has recorded the new holder. `onFailed` ends it early. A copy that is still `copying` at its deadline moves from
+// `#onTime` to `#late`. It then no longer counts towards the limits, but the servers carry on with it.
 //
 // This file does not retry a failed or late copy. The blob still needs the copy, so the backlog offers it again.
 import { invariant, type Millis } from '@grp/core';
@@ -23,28 +20,23 @@ import type { Ack, BlobId, FileServer, ServerId } from '../model.ts';
 import type { BlobRecord } from '../meta/records.ts';
 import { placeReplicas } from '../placement.ts';
 import type { MasterContext, CopyOrder, CopyProblem } from './context.ts';
+import { CopyLimits, weightOf, type Charge } from './copy-limits.ts';
 import type { CopyVerdict, RunningServers } from './rule.ts';
 
 /**
  * The result of trying to start a copy or a drop for a blob:
  * - `started`: the work has started.
- * - `again`: a copy has started, and the blob needs at least one more.
+ * - `needs-more`: a copy has started, and the blob needs at least one more.
  * - `busy`: the blob must wait until other work has finished.
  * - `skipped`: nothing needs to be done for this blob, or nothing can be done now.
  */
-export type Outcome = 'started' | 'again' | 'busy' | 'skipped';
+export type Outcome = 'started' | 'needs-more' | 'busy' | 'skipped';
 
-interface ActiveCopy {
-  readonly order: CopyOrder;
+interface ActiveCopy extends Charge {
   readonly deadline: Millis;
   /** If the copy is a move of the balancer, the holder whose replica can be dropped afterwards. */
   readonly leaving: ServerId | undefined;
-  /** Whether the copy replaces a missing replica, rather than improving the zones or the balance. */
-  readonly isUrgent: boolean;
-  /** How much of the concurrency limits the copy takes up. See `weightOf`. */
-  readonly weight: number;
-  /** Set once the target has the replica on disk, while the log has yet to record it. */
-  ack: Ack | undefined;
+  phase: 'copying' | 'recording';
 }
 
 /** A copy whose target has the replica on disk. `at` is when its acknowledgement arrived. */
@@ -54,6 +46,20 @@ interface StoredCopy {
   readonly at: Millis;
 }
 
+/** Holds back the next copy of a blob whose last copy failed or was late. */
+interface Retry {
+  readonly at: Millis;
+  /** How many of the blob's copies have timed out. */
+  readonly timeouts: number;
+}
+
+const blamedServer: Record<CopyProblem, 'from' | 'to'> = {
+  'source-bad': 'from',
+  'source-unreachable': 'from',
+  'target-unreachable': 'to',
+  'target-full': 'to',
+};
+
 /**
  * Each timeout doubles the time limit for the blob's next copy, up to this many times. If all servers are slow, more
  * time helps, whereas more copies do not.
@@ -61,41 +67,28 @@ interface StoredCopy {
 const doublingsMax = 2;
 export const backoffFactorMax = 2 ** doublingsMax;
 /** The maximum size of `#late` and of `#retries`. */
-const lateMax = 1_024;
+const rememberedMax = 1_024;
 /** The measured speed is trusted once copies have been running for this long. */
-const measuredMs = 1_000;
+const measuringMs = 1_000;
 /** How long a small copy is assumed to take until the speed has been measured. */
-const copyMs = 20;
-/** A copy of up to this size is "small", and may take up less of the limits. See `weightOf`. */
-const smallBytesMax = 65_536;
+const assumedCopyMs = 20;
 /** The maximum number of stored copies in one `add-holders` command. */
 const batchMax = 128;
 
 export class Repair {
   /** The copies that count towards the limits, by the id of their order. */
-  readonly #copies = new Map<number, ActiveCopy>();
+  readonly #onTime = new Map<number, ActiveCopy>();
   /** The copies that missed their deadline, oldest first. If one finishes after all, its replica is still recorded. */
   readonly #late = new Map<number, ActiveCopy>();
   /** The stored copies that are not in a batch yet. */
   readonly #unproposed: StoredCopy[] = [];
   /** The batches of stored copies that the log has not recorded yet. Each batch is one `add-holders` command. */
   readonly #batches = new Set<readonly StoredCopy[]>();
-  /** For each blob whose last copy failed or was late: when to try again, and how many of its copies have timed out. */
-  readonly #retries = new Map<BlobId, { readonly at: Millis; readonly timeouts: number }>();
-  /** The total weight of the running copies from or to each server. */
-  readonly #load = new Map<ServerId, number>();
-  /** The total weight of `#copies`, including those that are stored and waiting for the log. */
-  #totalLoad = 0;
-  /** For each blob, the targets of its copies in `#copies`. */
+  readonly #retries = new Map<BlobId, Retry>();
+  /** For each blob, the targets of its copies in `#onTime`. */
   readonly #targets = new Map<BlobId, Set<ServerId>>();
-  #urgentCount = 0;
   readonly #avoidedUntil = new Map<ServerId, Millis>();
-  /**
-   * The token bucket: how many bytes may be copied now. A copy can start whenever this is positive, so a large copy
-   * makes it negative.
-   */
-  #tokens: number;
-  #tokensAt: Millis = 0;
+  readonly #limits: CopyLimits;
   /** The total time during which at least one copy was in progress. */
   #busyMs: Millis = 0;
   /** The time of the last step, if copies were in progress then. */
@@ -104,11 +97,11 @@ export class Repair {
   copyBytesDone = 0;
 
   constructor(tokens: number) {
-    this.#tokens = tokens;
+    this.#limits = new CopyLimits(tokens);
   }
 
   get copying(): number {
-    return this.#copies.size;
+    return this.#onTime.size;
   }
 
   isCopying(blob: BlobId): boolean {
@@ -119,9 +112,9 @@ export class Repair {
   speed({ config }: MasterContext): { readonly bytesPerMs: number; readonly copiesPerMs: number } {
     const settings = {
       bytesPerMs: config.repairBytesPerSecond / 1_000,
-      copiesPerMs: config.copiesPerServerMax / copyMs,
+      copiesPerMs: config.copiesPerServerMax / assumedCopyMs,
     };
-    if (this.#busyMs < measuredMs || this.copyBytesDone === 0) return settings;
+    if (this.#busyMs < measuringMs || this.copyBytesDone === 0) return settings;
     return { bytesPerMs: this.copyBytesDone / this.#busyMs, copiesPerMs: this.copiesDone / this.#busyMs };
   }
 
@@ -129,9 +122,9 @@ export class Repair {
     this.#busyMs += context.now - (this.#busyAt ?? context.now);
     this.#proposeHolders(context);
     this.#expire(context);
-    this.#refill(context);
-    for (const { deadline, ack } of this.#copies.values()) if (ack === undefined) context.wakeAt(deadline);
-    this.#busyAt = this.#copies.size > 0 ? context.now : undefined;
+    this.#limits.refill(context);
+    for (const { deadline, phase } of this.#onTime.values()) if (phase === 'copying') context.wakeAt(deadline);
+    this.#busyAt = this.#onTime.size > 0 ? context.now : undefined;
   }
 
   /**
@@ -149,7 +142,7 @@ export class Repair {
 
   /** If the token bucket is empty, schedules a step for when it has tokens again. Call it while a copy is waiting. */
   wakeWhenRefilled(context: MasterContext): void {
-    if (this.#tokens <= 0) context.wakeAt(context.now - (this.#tokens * 1_000) / context.config.repairBytesPerSecond);
+    this.#limits.wakeWhenRefilled(context);
   }
 
   /**
@@ -157,10 +150,9 @@ export class Repair {
    * replicas is not used as a target, because it probably has the blob already.
    */
   canStart(context: MasterContext, { need, sources, targets }: CopyVerdict): boolean {
-    if (this.#isAtCopiesMax(context) || this.#tokens <= 0) return false;
-    if (need !== 'replica' && this.#urgentCount > 0) return false;
-    const hasTarget = targets.some((id) => !this.#isAtLimit(context, id) && !context.reporting.has(id));
-    return hasTarget && sources.some((id) => !this.#isAtLimit(context, id) && !this.isAvoided(context, id));
+    if (!this.#limits.allows(context, need)) return false;
+    const hasTarget = targets.some((id) => this.#limits.hasFreeSlot(context, id) && !context.reporting.has(id));
+    return hasTarget && sources.some((id) => this.#canSend(context, id));
   }
 
   /** Starts one copy of the blob, unless enough copies are in flight or the blob is backing off after a failure. */
@@ -180,21 +172,21 @@ export class Repair {
     if (from === undefined) return 'skipped';
     const to = this.#targetFor(context, blob, verdict.targets, taken);
     if (to === undefined || to === 'busy') return to ?? 'skipped';
-    this.#begin(context, { record, from, to }, { isUrgent: verdict.need === 'replica', leaving: verdict.leaving });
-    return missing > 1 ? 'again' : 'started';
+    this.#begin(context, { record, from, to }, verdict);
+    return missing > 1 ? 'needs-more' : 'started';
   }
 
   onCopied(context: MasterContext, copy: number, ack: Ack): void {
     const active = this.#find(copy);
-    if (active === undefined || active.ack !== undefined) return;
+    if (active?.phase !== 'copying') return;
     // Free the two servers now, so that they can make the next copy while the log records this one.
-    if (this.#copies.has(copy)) this.#unload(active);
-    active.ack = ack;
+    if (this.#onTime.has(copy)) this.#limits.freeServerSlots(active);
+    active.phase = 'recording';
     this.#unproposed.push({ active, ack, at: context.now });
   }
 
   #find(copy: number): ActiveCopy | undefined {
-    return this.#copies.get(copy) ?? this.#late.get(copy);
+    return this.#onTime.get(copy) ?? this.#late.get(copy);
   }
 
   /**
@@ -234,50 +226,47 @@ export class Repair {
   }
 
   onFailed(context: MasterContext, copy: number, problem: CopyProblem): void {
-    const active = this.#copies.get(copy);
+    const active = this.#onTime.get(copy);
     this.#end(copy);
     if (active === undefined) return;
-    const { blob, bytes, from, to } = active.order;
+    const { blob, bytes, from } = active.order;
     const { now, config } = context;
-    // Refund the tokens, but only up to zero, so that other copies don't wait for bytes that will never be sent.
-    this.#tokens += Math.min(bytes, Math.max(0, -this.#tokens));
+    this.#limits.refundTokens(active);
     // Only the target claims that the source's replica is bad. Have the source verify it before it is dropped.
     if (problem === 'source-bad') context.recordSuspicion(blob, from.id);
-    const avoided = problem === 'source-unreachable' || problem === 'source-bad' ? from.id : to.id;
-    this.#avoidedUntil.set(avoided, now + config.retryMs);
+    this.#avoidedUntil.set(active.order[blamedServer[problem]].id, now + config.retryMs);
     // Another source or target may work, so retry soon. But a blob that is large enough to empty the token bucket waits
     // longer than the server is avoided, so that other blobs go first, including those that need that server.
-    this.#delayRetry(blob, now + (bytes > config.repairBurstBytes ? 2 * config.retryMs : config.retryMs / 10), 0);
+    const delayMs = bytes > config.repairBurstBytes ? 2 * config.retryMs : config.retryMs / 10;
+    this.#delayRetry(blob, { at: now + delayMs, timeouts: this.#timeoutsOf(blob) });
   }
 
-  /** Holds back the blob's next copy until `at`. `newTimeouts` is 1 after a timeout, and 0 after any other failure. */
-  #delayRetry(blob: BlobId, at: Millis, newTimeouts: number): void {
-    this.#retries.set(blob, { at, timeouts: newTimeouts + (this.#retries.get(blob)?.timeouts ?? 0) });
-    if (this.#retries.size > lateMax) this.#retries.delete(this.#retries.keys().next().value as BlobId);
+  #delayRetry(blob: BlobId, retry: Retry): void {
+    this.#retries.set(blob, retry);
+    if (this.#retries.size > rememberedMax) deleteOldest(this.#retries);
   }
 
-  /** Moves the running copies that have missed their deadline to `#late`. */
-  #expire(context: MasterContext): void {
-    for (const [copy, active] of this.#copies) {
-      const { deadline, order, ack } = active;
-      if (deadline > context.now || ack !== undefined) continue;
+  /** Moves the copies that have missed their deadline to `#late`. */
+  #expire({ now, config }: MasterContext): void {
+    for (const [copy, active] of this.#onTime) {
+      if (active.deadline > now || active.phase === 'recording') continue;
+      const { blob, to } = active.order;
       this.#end(copy);
-      if (this.#late.size >= lateMax) this.#late.delete(this.#late.keys().next().value as number);
       this.#late.set(copy, active);
+      if (this.#late.size > rememberedMax) deleteOldest(this.#late);
       // We can't tell which of the two servers is at fault. Avoid the target, so that a different pair is tried.
-      this.#avoidedUntil.set(order.to.id, context.now + context.config.retryMs);
-      this.#delayRetry(order.blob, context.now + context.config.retryMs * this.#backoffFactor(order.blob), 1);
+      this.#avoidedUntil.set(to.id, now + config.retryMs);
+      const delayMs = config.retryMs * this.#backoffFactor(blob);
+      this.#delayRetry(blob, { at: now + delayMs, timeouts: this.#timeoutsOf(blob) + 1 });
     }
   }
 
-  #backoffFactor(blob: BlobId): number {
-    return 2 ** Math.min(doublingsMax, this.#retries.get(blob)?.timeouts ?? 0);
+  #timeoutsOf(blob: BlobId): number {
+    return this.#retries.get(blob)?.timeouts ?? 0;
   }
 
-  #refill({ now, config, share }: MasterContext): void {
-    const gained = ((now - this.#tokensAt) * config.repairBytesPerSecond) / 1_000;
-    this.#tokens = Math.min(share * config.repairBurstBytes, this.#tokens + share * gained);
-    this.#tokensAt = now;
+  #backoffFactor(blob: BlobId): number {
+    return 2 ** Math.min(doublingsMax, this.#timeoutsOf(blob));
   }
 
   /**
@@ -287,8 +276,9 @@ export class Repair {
     // A small file travels inside its log entry ("inline"), so a holder may not have written it to disk yet.
     const { inline } = context.state;
     const stored = holders.filter((id) => inline.isStoredBy(blob, id));
-    const live = stored.filter((id) => !this.isAvoided(context, id) && !this.#isAtLimit(context, id));
-    return live.toSorted((a, b) => this.#loadOf(a) - this.#loadOf(b)).flatMap((id) => context.server(id) ?? [])[0];
+    const live = stored.filter((id) => this.#canSend(context, id));
+    live.sort((a, b) => this.#limits.slotsUsedBy(a) - this.#limits.slotsUsedBy(b));
+    return live.flatMap((id) => context.server(id) ?? [])[0];
   }
 
   /**
@@ -312,9 +302,9 @@ export class Repair {
     const avoid = late.flatMap((order) => (order.blob === blob ? order.to.id : []));
     const placement = { blob, count: 1, holders: taken, avoid };
     const [best] = placeReplicas({ ...placement, servers });
-    if (best === undefined || !this.#isAtLimit(context, best.id)) return best;
+    if (best === undefined || this.#limits.hasFreeSlot(context, best.id)) return best;
 
-    const belowLimit = servers.filter(({ id }) => taken.includes(id) || !this.#isAtLimit(context, id));
+    const belowLimit = servers.filter(({ id }) => taken.includes(id) || this.#limits.hasFreeSlot(context, id));
     const [other] = placeReplicas({ ...placement, servers: belowLimit });
     const zones = new Set(servers.filter(({ id }) => taken.includes(id)).map(({ zone }) => zone));
     const isWorse = other !== undefined && zones.has(other.zone) && !zones.has(best.zone);
@@ -325,62 +315,40 @@ export class Repair {
   #begin(
     context: MasterContext,
     { record, from, to }: { readonly record: BlobRecord } & Pick<CopyOrder, 'from' | 'to'>,
-    purpose: Pick<ActiveCopy, 'isUrgent' | 'leaving'>,
+    { need, leaving }: CopyVerdict,
   ): void {
     const { blob, bytes, sha256 } = record;
     const { config, now, state } = context;
     invariant(record.holders.includes(from.id), 'a copy is made from a holder');
     invariant(!record.holders.includes(to.id), 'a server gets at most one replica of a blob');
-    invariant(!this.#isAtCopiesMax(context), 'at most copiesMax copies are in progress');
 
     const order = { copy: context.nextId(), blob, bytes, sha256, from, to, epoch: state.position };
     const deadline = now + timeToCopy(config, bytes) * this.#backoffFactor(blob);
-    const weight = weightOf(config, bytes);
-    this.#totalLoad += weight;
-    this.#copies.set(order.copy, { order, deadline, ...purpose, weight, ack: undefined });
-    this.#urgentCount += Number(purpose.isUrgent);
+    const active: ActiveCopy = { order, need, weight: weightOf(config, bytes), deadline, leaving, phase: 'copying' };
+    this.#limits.take(context, active);
+    this.#onTime.set(order.copy, active);
+    this.#targets.set(blob, (this.#targets.get(blob) ?? new Set()).add(to.id));
     this.#busyAt ??= now;
     context.wakeAt(deadline);
-    this.#targets.set(blob, (this.#targets.get(blob) ?? new Set()).add(to.id));
-    for (const { id } of [from, to]) this.#load.set(id, this.#loadOf(id) + weight);
-    this.#tokens -= bytes;
     context.effects.push({ type: 'copy', order });
   }
 
-  /** Forgets a copy in any state, and releases what it still takes up of the concurrency limits. */
+  /** Forgets a copy in any phase, and releases what it still takes up of the concurrency limits. */
   #end(copy: number): void {
     this.#late.delete(copy);
-    const active = this.#copies.get(copy);
+    const active = this.#onTime.get(copy);
     if (active === undefined) return;
     const { blob, to } = active.order;
-    this.#copies.delete(copy);
+    this.#onTime.delete(copy);
     const targets = this.#targets.get(blob);
     targets?.delete(to.id);
     if (targets?.size === 0) this.#targets.delete(blob);
-    this.#totalLoad -= active.weight;
-    this.#urgentCount -= Number(active.isUrgent);
-    if (active.ack === undefined) this.#unload(active);
+    this.#limits.freeStoreSlots(active);
+    if (active.phase === 'copying') this.#limits.freeServerSlots(active);
   }
 
-  /** Releases the copy's share of the limits of its source and its target. */
-  #unload({ order: { from, to }, weight }: ActiveCopy): void {
-    for (const { id } of [from, to]) {
-      invariant(this.#loadOf(id) >= weight, 'a copy ends once');
-      this.#load.set(id, this.#loadOf(id) - weight);
-    }
-  }
-
-  #loadOf(id: ServerId): number {
-    return this.#load.get(id) ?? 0;
-  }
-
-  /** Whether the server has reached its limit of concurrent copies, as scaled down by the throttle in pace.ts. */
-  #isAtLimit({ config, share }: MasterContext, id: ServerId): boolean {
-    return this.#loadOf(id) >= share * config.copiesPerServerMax * config.smallCopiesAsOne;
-  }
-
-  #isAtCopiesMax({ config }: MasterContext): boolean {
-    return this.#totalLoad >= config.copiesMax * config.smallCopiesAsOne;
+  #canSend(context: MasterContext, id: ServerId): boolean {
+    return this.#limits.hasFreeSlot(context, id) && !this.isAvoided(context, id);
   }
 
   /** Whether a failed or late copy was blamed on this server within the last `retryMs`. */
@@ -394,7 +362,6 @@ export function timeToCopy(config: MasterConfig, bytes: number): Millis {
   return config.copyTimeoutMs + (bytes * 1_000) / config.copyBytesPerSecondMin;
 }
 
-/** Returns how much of a concurrency limit a replica takes up: 1 if it is small, and `smallCopiesAsOne` otherwise. */
-export function weightOf(config: MasterConfig, bytes: number): number {
-  return bytes <= smallBytesMax ? 1 : config.smallCopiesAsOne;
+function deleteOldest<Key>(map: Map<Key, unknown>): void {
+  map.delete(map.keys().next().value as Key);
 }
