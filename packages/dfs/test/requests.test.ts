@@ -66,6 +66,23 @@ describe('commands', () => {
     expect(repliesOf(service.apply(effects[1])).map((reply) => 'version' in reply && reply.version)).toEqual([6, 7, 8]);
   });
 
+  test('of the master that list many replicas are spread over several entries', () => {
+    const service = new Service({ entryBytesMax: 256 });
+    const items = [1, 2].map((number) => ({ blob: blobId(number), ack: { node: 'n1', incarnation: 1, epoch: 1 } }));
+    const command = { kind: 'add-holders', items } as const;
+    const effects = service.give({ type: 'command', ticket: 1, command }, { type: 'command', ticket: 2, command });
+    expect(effects.map((effect) => decodeProposed(effect).length)).toEqual([1, 1]);
+    expect(service.apply(effects[0])).toMatchObject([{ type: 'result', ticket: 1 }]);
+  });
+
+  test('with long names are spread over several entries', () => {
+    const service = new Service({ entryCommandsMax: 100 });
+    const removals = Array.from({ length: 70 }, (_, at) =>
+      service.ask(at, { kind: 'remove', name: `${at}`.padEnd(1_000, 'x'), requestId: `r${at}` }),
+    );
+    expect(service.give(...removals).map((effect) => decodeProposed(effect).length)).toEqual([65, 5]);
+  });
+
   test('whose entry fails tell whether they may still happen', () => {
     const service = new Service();
     const [first] = service.give(service.ask(1, service.commit(1)));

@@ -4,7 +4,7 @@
 // carry `since`, a position (command number) of the log from before its first attempt. If ids after that position may
 // have been forgotten, the leader cannot tell a retry from a new write, and refuses it (Ongaro 2014, §6.3).
 //
-// request-machine.ts makes this check before it proposes the write, so the log needs no new kind of command.
+// write-queue.ts makes this check before it proposes the write, so the log needs no new kind of command.
 import type { MetaReply, MetaRequest, RequestOf } from '../messages.ts';
 import type { Command, Result } from '../meta/commands.ts';
 import type { MetaState } from '../meta/state.ts';

@@ -5,7 +5,7 @@
 // all releases apply the entry in the same way. It refuses a write by giving it a condition that cannot hold, and it
 // implements versioning by raising `keep`, the number of versions that the file keeps.
 //
-// A decision is valid only if what it has read does not change before the command is applied. So request-machine.ts
+// A decision is valid only if what it has read does not change before the command is applied. So write-queue.ts
 // holds a write back while a command with a conflicting `WriteLock` is in flight.
 import { parseRecord } from '@grp/core/internal';
 import { attributesMax } from '../codec.ts';
