@@ -30,10 +30,12 @@ test('a long request reports its connection, and the progress that the server se
   let respond = (): void => {};
   const server = createServer((request, response) => {
     const id = request.headers['grp-attempt'];
-    if (request.url === '/v1/kv/status') return void response.end(JSON.stringify({ advances: id === attempt }));
-    attempt = id ?? 'none';
-    request.resume();
-    respond = () => void response.end(`${request.headers.authorization} ${String(request.headers['grp-position'])}\n`);
+    if (request.url === '/v1/kv/status') response.end(JSON.stringify({ advances: id === attempt }));
+    else {
+      attempt = id ?? 'none';
+      const { authorization, 'grp-position': position } = request.resume().headers;
+      respond = () => void response.end(`${authorization} ${String(position)}\n`);
+    }
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => server.close().closeAllConnections());

@@ -181,7 +181,7 @@ export class Lane {
       await this.#store.folder.remove(formatDoubt(writer.number)).catch(() => {});
     } catch (cause) {
       // On a full disk, the file stays without a seal. Compaction and recovery then have to scan all of it.
-      if (!isFull(cause)) return void this.#store.fail(cause);
+      if (!isFull(cause)) return this.#store.fail(cause);
     }
 
     const segment = this.#store.segments.get(writer.number);
