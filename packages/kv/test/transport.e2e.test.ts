@@ -49,5 +49,7 @@ test('a long request reports its connection, and the progress that the server se
     onProgress: () => respond(),
   };
   const lines = await httpTransport({ token: 'secret\n' }).post(address, '/', { value: 'x'.repeat(20_000) }, options);
-  expect([await Array.fromAsync(lines), connections]).toEqual([['Bearer secret 7\n'], 1]);
+  let text = '';
+  for await (const line of lines) text += line;
+  expect([text, connections]).toEqual(['Bearer secret 7\n', 1]);
 });
