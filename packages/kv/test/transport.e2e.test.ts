@@ -24,3 +24,32 @@ test.each([0, 1, 2])('an abort after %i lines of a complete response does not cr
   await sleep(100);
   expect(uncaught).toEqual([]);
 });
+
+test('a long request reports its connection, and the progress that the server sees for its attempt', async () => {
+  let attempt: unknown;
+  let respond = (): void => {};
+  const server = createServer((request, response) => {
+    const id = request.headers['grp-attempt'];
+    if (request.url === '/v1/kv/status') response.end(JSON.stringify({ advances: id === attempt }));
+    else {
+      attempt = id ?? 'none';
+      const { authorization, 'grp-position': position } = request.resume().headers;
+      respond = () => void response.end(`${authorization} ${String(position)}\n`);
+    }
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  let connections = 0;
+  const options = {
+    signal: AbortSignal.timeout(10_000),
+    position: 7,
+    onConnect: () => void connections++,
+    onProgress: () => respond(),
+  };
+  const lines = await httpTransport({ token: 'secret\n' }).post(address, '/', { value: 'x'.repeat(20_000) }, options);
+  let text = '';
+  for await (const line of lines) text += line;
+  expect([text, connections]).toEqual(['Bearer secret 7\n', 1]);
+});
