@@ -12,7 +12,7 @@ import { withResolvers, within } from '@grp/core/internal';
 import { raftError } from '../errors.ts';
 import { sessionLimits } from '../state/sessions.ts';
 import type { Command, LogIndex } from '../protocol/types.ts';
-import { tickMs } from './connection.ts';
+import { tickMs } from './connection-health.ts';
 
 /** The maximum number of requests that may wait for a connection or a sequence number. Further ones are refused. */
 export const waitingMax = 65_536;

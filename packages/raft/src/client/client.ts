@@ -79,7 +79,8 @@ import {
   type WaitOptions,
 } from '../checks.ts';
 import { ClientSession, waitingMax, type RequestTimeout } from './client-session.ts';
-import { ClientConnection, isQuery, storeNameAt, tickMs, type Asked, type DoneResponse } from './connection.ts';
+import { tickMs } from './connection-health.ts';
+import { ClientConnection, isQuery, storeNameAt, type Asked, type DoneResponse } from './connection.ts';
 import { answerLost, raftError, sessionRefused } from '../errors.ts';
 import { dialer, type Dial, type ResolveAddress } from '../network/dial.ts';
 import { positionOf } from '../position.ts';
@@ -466,7 +467,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    */
   #sendTo(to: Address | undefined, asked: Asked): void {
     const connection = this.#useConnection(to);
-    if (asked.keptAs !== undefined) {
+    if (asked.sharedTickets !== undefined) {
       for (const retired of this.#retired) if (retired.address === connection.address && retired.resume(asked)) return;
     }
     connection.ask(asked);
@@ -671,14 +672,14 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   /**
-   * Moves away from a server that is "silent" (nothing arrives from it), "fruitless" (it completes no request) or
+   * Moves away from a server that is "silent" (nothing arrives from it), "stalled" (it completes no request) or
    * "slow" (one query takes too long). Also closes a retired connection once its last request has ended.
    */
   #checkProgress(connection: ClientConnection): void {
     connection.tick();
-    if (connection.isSilent) this.#giveUp(connection, connection.drop(isRepeatable));
+    if (connection.health.isSilent) this.#giveUp(connection, connection.drop(isRepeatable));
     else if (
-      connection.isFruitless &&
+      connection.health.isStalled &&
       (connection.size === 0 || (connection.hasQuery && this.#servers.all.length > 1))
     ) {
       // The server completes nothing. Either all its callers have given up already, or it holds queries that another
@@ -709,11 +710,11 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   /**
    * Fails a request whose deadline has passed. `at` is the connection on which it was pending. If a large message is
-   * still being transferred there (`isMoving`), the error says so.
+   * still being transferred there, the error says so.
    */
   #failTimedOut({ payload, isUncertain, fail }: Asked, at?: ClientConnection): void {
     const error = payload.type === 'command' && isUncertain ? raftError('RAFT_OUTCOME_UNKNOWN') : this.#noLeaderError();
-    fail(at?.isMoving === true ? asSlowLinkError(error, at.address) : error);
+    fail(at?.health.isTransferring === true ? asSlowLinkError(error, at.address) : error);
   }
 
   #noLeaderError(): GrpError {
