@@ -1,7 +1,7 @@
-// The server's side of a client's stream. network.ts hands the stream over after the client's hello. This file decodes
-// the requests, passes them to the server, and writes the responses, which may be in any order. It also keeps the
-// client informed of the servers' addresses and of the "store name", by which a client recognizes its group (ADR 37).
-// frames.ts has the encodings.
+// The server's side of a client's stream. group-streams.ts hands the stream over after the client's hello. This file
+// decodes the requests, passes them to the server, and writes the responses, which may be in any order. It also keeps
+// the client informed of the servers' addresses and of the "store name", by which a client recognizes its group
+// (ADR 37). frames.ts has the encodings.
 import type { ByteStream } from '@grp/core';
 import { isFinalName } from '@grp/core/internal';
 import type { PayloadCodec } from '../protocol/payload.ts';

@@ -1,5 +1,5 @@
 // `Link` maintains the outgoing stream that carries one group's Raft messages to one peer, and `PeerAddresses` lists
-// the addresses that it tries. network.ts creates one of each for every peer, and calls `tick` twice a second.
+// the addresses that it tries. group-streams.ts creates one of each for every peer, and calls `tick` twice a second.
 //
 // A link alternates between two phases until it is `closed`:
 // - `connecting`: it dials one of the peer's addresses. After a stream has ended, it first waits for an exponential
