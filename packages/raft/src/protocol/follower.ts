@@ -2,17 +2,11 @@
 //
 // `onAppend` does not answer the current leader directly. It updates the log and `state.following`, and `acknowledge`
 // sends at most one response at the end of the step. Entries are acknowledged only once they are on disk, which is
-// usually a later step. These fields of `state.following` drive that:
-// - `verified`: our log is known to match the current leader's up to this index, although it may not be on disk yet.
-// - `acknowledged`: the match index that we last reported.
-// - `round`: the leader's latest heartbeat round. We echo it, which proves that we still follow this leader. That
-//   confirms its pending reads and renews its "lease", the time during which no other leader can be elected.
-// - `mustRespond`: a response is due even if the match index has not advanced.
-// - `mismatch`: the rejection to send, if the leader's entries did not connect to our log.
-// - `verifiedTerm` and `source`: the term and the leader to which these fields refer.
+// usually a later step. Each response also echoes the leader's latest heartbeat round, which proves that we still
+// follow it. That confirms its pending reads and renews its lease.
 //
-// A snapshot arrives one chunk at a time. We store each chunk (`following.staging` tracks the progress), and then ask
-// for the next. After the last chunk, the host installs the snapshot, and we acknowledge its index like an entry's.
+// A snapshot arrives one chunk at a time. We store each chunk, and then ask for the next. After the last chunk, the
+// host installs the snapshot, and we acknowledge its index like an entry's.
 //
 // A follower that may have lost acknowledged entries is "recovering" (recovery.ts), and says so in its responses. The
 // leader then sends it a "goal", which is the index up to which it must store the log for the recovery to end.
@@ -30,7 +24,8 @@ import { appendToLog, drop, emit, installed, type RaftState, send, setCommit, tr
 
 /** Handles entries or a heartbeat from a leader. */
 export function onAppend(state: RaftState, from: ServerId, request: AppendRequest): void {
-  if (!follow(state, from, request.term)) return rejectStaleLeader(state, from);
+  if (request.term < state.term) return rejectStaleLeader(state, from);
+  follow(state, from, request.term);
   hearLeader(state, from, request.rank);
   // The request may tell us to start a recovery, because our disk is an old copy, and may carry a recovery's goal.
   heedSetBack(state, from, request);
@@ -53,8 +48,9 @@ export function onAppend(state: RaftState, from: ServerId, request: AppendReques
 export function onReceiving(state: RaftState, from: ServerId): void {
   const { following, election, term, now } = state;
   const lagMs = now - election.leaderHeardAt;
-  // Only our leader's message matters, and only until it has held up the heartbeats for `lagMsMax` (a minute).
-  if (following.verifiedTerm !== term || following.source !== from || lagMs > lagMsMax) return;
+  const isFromOurLeader = following.verifiedTerm === term && following.source === from;
+  // A leader that delivers no heartbeat for `lagMsMax` (a minute) has to be replaced, even if its message is moving.
+  if (!isFromOurLeader || lagMs > lagMsMax) return;
   // The message stalled for long enough that we gave up on the leader. It is moving again, so resume following.
   if (election.doubted.has(from)) becomeFollower(state, term, from);
   if (state.leader !== from) return;
@@ -65,13 +61,9 @@ export function onReceiving(state: RaftState, from: ServerId): void {
   following.mustRespond = true;
 }
 
-/**
- * Accepts `from` as the leader of `term`, and forgets what we knew about the log of any earlier leader. Returns false
- * if the message is from an earlier term.
- */
-function follow(state: RaftState, from: ServerId, term: Term): boolean {
+/** Accepts `from` as the leader of `term`, and forgets what we knew about the log of any earlier leader. */
+function follow(state: RaftState, from: ServerId, term: Term): void {
   const { following } = state;
-  if (term < state.term) return false;
   invariant(term > state.term || state.role !== 'leader', 'at most one leader per term (§5.2)');
   if (term > state.term || state.role !== 'follower') becomeFollower(state, term, from);
   if (following.verifiedTerm !== term) {
@@ -83,38 +75,41 @@ function follow(state: RaftState, from: ServerId, term: Term): boolean {
     following.mismatch = undefined;
     following.mustRespond = false;
   }
-  return true;
 }
 
 /** Checks that the request's entries connect to our log, stores them, and advances the commit index. */
-function takeEntries(state: RaftState, { previous, entries, commit }: AppendRequest): void {
+function takeEntries(state: RaftState, request: AppendRequest): void {
   const { log, rules, following } = state;
-  // The entries up to `log.base` have been compacted. They were committed, so they match the leader's. If the request
-  // starts before the base, skip that part.
-  const startsInLog = previous.index >= log.base.index;
-  const afterBase = startsInLog ? entries : entries.filter(({ index }) => index > log.base.index);
-  const before = startsInLog ? previous : log.base;
-  if (log.term(before.index) !== before.term) {
-    // The logs differ. The hint tells the leader where to try next: see `onMismatch` in leader.ts.
-    const hint = log.lastPlace({ index: Math.min(previous.index, log.lastIndex), term: previous.term });
-    following.mismatch = { previous: previous.index, hint };
-    following.mustRespond = true;
-    return;
-  }
+  const { previous, entries } = skipCompacted(state, request);
+  if (log.term(previous.index) !== previous.term) return rejectMismatch(state, request);
 
-  let verified = before.index;
-  if (afterBase.length > 0) {
+  let verified = previous.index;
+  if (entries.length > 0) {
     // With a nearly full disk, we store nothing. The response tells the leader to stop sending entries.
     if (state.isLowOnSpace) following.mustRespond = true;
-    else verified = storeEntries(state, afterBase);
+    else verified = storeEntries(state, entries);
   }
   following.verified = Math.max(following.verified, verified);
-  // If the entries are already on disk, this is a retransmission, and our first response may have been lost.
-  if (verified <= log.durable && entries.length > 0) following.mustRespond = true;
+  // The leader sends entries again if our first response was lost.
+  const isRetransmission = request.entries.length > 0 && verified <= log.durable;
+  if (isRetransmission) following.mustRespond = true;
 
   // Commit only entries that are known to match the leader's.
-  const through = Math.min(rules.followerCommit(commit, following.verified), log.lastIndex);
+  const through = Math.min(rules.followerCommit(request.commit, following.verified), log.lastIndex);
   if (through > state.commit) setCommit(state, through);
+}
+
+/** Returns the part of a request that follows our compacted entries. Those were committed, so they need no check. */
+function skipCompacted({ log }: RaftState, request: AppendRequest): Pick<AppendRequest, 'previous' | 'entries'> {
+  if (request.previous.index >= log.base.index) return request;
+  return { previous: log.base, entries: request.entries.filter(({ index }) => index > log.base.index) };
+}
+
+/** Makes the next response a rejection. Its hint tells the leader where to try next: see `onMismatch` in leader.ts. */
+function rejectMismatch({ log, following }: RaftState, { previous }: AppendRequest): void {
+  const hint = log.lastPlace({ index: Math.min(previous.index, log.lastIndex), term: previous.term });
+  following.mismatch = { previous: previous.index, hint };
+  following.mustRespond = true;
 }
 
 /** Truncates our log at the first conflict, and appends the entries that it lacks. Returns the last entry's index. */
@@ -131,19 +126,24 @@ function storeEntries(state: RaftState, entries: AppendRequest['entries']): LogI
   return (entries.at(-1) as { index: LogIndex }).index;
 }
 
-/** Handles one chunk of a snapshot. If it is not the chunk that we expect, tells the leader which offset we need. */
+/** Handles one chunk of a snapshot from a leader. */
 export function onSnapshot(state: RaftState, from: ServerId, request: SnapshotRequest): void {
-  const { following, rules } = state;
-  if (!follow(state, from, request.term)) return rejectStaleLeader(state, from);
+  if (request.term < state.term) return rejectStaleLeader(state, from);
+  follow(state, from, request.term);
   hearLeader(state, from);
   hearRound(state, request.round);
-  const { snapshot, offset, bytes } = request;
+  const { snapshot } = request;
   // While a snapshot is being installed, we report it as fully received, and ignore any other snapshot.
   if (state.installing?.id === snapshot.id) return sendOffset(state, from, snapshot.id, snapshot.sizeBytes);
   if (state.installing !== undefined) return;
   // We have already committed everything in the snapshot. Committed entries match the leader's, so acknowledge those.
-  if (!rules.isSnapshotNews(snapshot.index, state.commit)) return verifyThrough(state, state.commit);
+  if (!state.rules.isSnapshotNews(snapshot.index, state.commit)) return verifyThrough(state, state.commit);
+  takeChunk(state, from, request);
+}
 
+/** Stores a chunk if it is the one that we expect, and otherwise tells the leader which offset we need. */
+function takeChunk(state: RaftState, from: ServerId, { snapshot, offset, bytes }: SnapshotRequest): void {
+  const { following } = state;
   // A new snapshot has to start at offset 0. It replaces any snapshot that was partly received.
   if (following.staging?.snapshot.id !== snapshot.id) {
     if (offset !== 0) return sendOffset(state, from, snapshot.id, 0);
@@ -153,13 +153,11 @@ export function onSnapshot(state: RaftState, from: ServerId, request: SnapshotRe
   if (following.staging.saving !== undefined) return;
   if (following.staging.offset !== offset) return sendOffset(state, from, snapshot.id, following.staging.offset);
 
-  // This is the expected chunk. `saving` is the offset at which it ends, and stays set until it is stored.
-  const saving = offset + bytes.length;
-  if (saving > snapshot.sizeBytes || (bytes.length === 0 && saving < snapshot.sizeBytes)) {
-    return drop(state, 'snapshot-chunk-beyond-end');
-  }
+  const end = offset + bytes.length;
+  const isEmptyBeforeEnd = bytes.length === 0 && end < snapshot.sizeBytes;
+  if (end > snapshot.sizeBytes || isEmptyBeforeEnd) return drop(state, 'snapshot-chunk-beyond-end');
   emit(state, { type: 'save-chunk', snapshot, offset, bytes });
-  following.staging = { snapshot, offset, saving };
+  following.staging = { snapshot, offset, saving: end };
 }
 
 /**
@@ -168,16 +166,16 @@ export function onSnapshot(state: RaftState, from: ServerId, request: SnapshotRe
  */
 export function onChunkSaved(state: RaftState, id: string, isSaved: boolean): void {
   const { following, rules } = state;
-  const { snapshot, saving } = following.staging ?? {};
-  if (snapshot?.id !== id || saving === undefined) return;
+  const { snapshot, saving: end } = following.staging ?? {};
+  if (snapshot?.id !== id || end === undefined) return;
   if (!isSaved) {
     // Start over. When the leader sends a chunk again, `onSnapshot` asks for offset 0.
     following.staging = undefined;
     return drop(state, 'snapshot-chunk-not-kept');
   }
-  following.staging = { snapshot, offset: saving };
-  if (state.role === 'follower' && state.leader !== undefined) sendOffset(state, state.leader, id, saving);
-  if (saving < snapshot.sizeBytes) return;
+  following.staging = { snapshot, offset: end };
+  if (state.role === 'follower' && state.leader !== undefined) sendOffset(state, state.leader, id, end);
+  if (end < snapshot.sizeBytes) return;
   following.staging = undefined;
   // Our commit index may have passed the snapshot during the transfer. Installing it could then remove committed
   // entries.
@@ -198,15 +196,11 @@ export function onInstalled(state: RaftState, id: string, isWhole: boolean): voi
 
 /** Responds to the leader if more entries are on disk or a response is due. Called at the end of every step. */
 export function acknowledge(state: RaftState): void {
-  const { leader, log, rules, disk, following, term, recovery, isLowOnSpace } = state;
+  const { leader, rules, disk, following, term, recovery, isLowOnSpace } = state;
   const priority = reportedPriority(state);
   if (state.role !== 'follower' || leader === undefined || following.verifiedTerm !== term) return;
 
-  const verified = Math.min(following.verified, log.lastIndex);
-  const stored = rules.appendsWaitForDisk ? Math.min(verified, log.durable) : verified;
-  // While we recover from a corrupt log, report 0 until this leader has sent the goal. Our match index then rises in
-  // the same response that ends the recovery.
-  const match = recovery.isNeeded && recovery.goal?.term !== term ? 0 : stored;
+  const match = reportableMatch(state);
   checkGoal(state, match);
   if (!following.mustRespond && match <= following.acknowledged) return;
   // A response contains the term, so the term must be on disk first.
@@ -229,6 +223,15 @@ export function acknowledge(state: RaftState): void {
     ...(wantsSlowBeats(state) && { isPatient: true }),
     priority,
   });
+}
+
+/** Returns the index up to which we may tell the leader that we have stored its log. */
+function reportableMatch({ log, rules, following, recovery, term }: RaftState): LogIndex {
+  // While we recover from a corrupt log, report 0 until this leader has sent the goal. Our match index then rises in
+  // the same response that ends the recovery.
+  if (recovery.isNeeded && recovery.goal?.term !== term) return 0;
+  const verified = Math.min(following.verified, log.lastIndex);
+  return rules.appendsWaitForDisk ? Math.min(verified, log.durable) : verified;
 }
 
 /** Records that our log matches the leader's up to `through`, and makes a response due. */
