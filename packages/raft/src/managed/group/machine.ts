@@ -1,6 +1,6 @@
 // The deterministic state machine that manages one server's membership in its Raft group (ADR 24). It decides which
 // group the server belongs to (identity.ts) and, on the leader, which servers belong to the group and which of them
-// vote (leader.ts). It does no I/O: `GroupManager` (manager.ts) feeds it inputs and performs its effects. state.ts
+// vote (leader.ts). It does no I/O: `GroupRunner` (runner.ts) feeds it inputs and performs its effects. state.ts
 // describes the state and its invariants.
 //
 // The machine has two sources of information:

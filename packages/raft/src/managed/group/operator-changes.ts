@@ -1,5 +1,5 @@
 // The leader's checks and bookkeeping for a configuration change that an operator requests.
-// `GroupManager.changeByOperator` calls them before it proposes the change.
+// change-by-operator.ts calls them before it proposes the change.
 import { firstNodeOf } from '@grp/core/internal';
 import type { Millis } from '@grp/core';
 import { changeRefused } from '../../errors.ts';
