@@ -3,18 +3,12 @@
 // to the network. See ADR 26, and "Comparing replicas" in PROTOCOL.md.
 //
 // There are two comparisons:
-// - Outcomes. A command's "outcome" is a digest of its result. Once a second, a server asks each voter for the digest
-//   of the new outcomes. If it differs from its own, a binary search finds the first entry that differs.
+// - Outcomes. Once a second, a server compares the results of the new commands with each voter (outcome-check.ts).
 // - States. Every ten minutes, or on `verify`, the leader appends a "mark", a log entry that changes nothing. Each
 //   server that applies the mark calculates the digest of its whole state at that point, and asks the others for
 //   theirs.
 //
-// A difference raises an alarm (`#difference`), which is stored on disk and spreads to the other servers. Servers with
-// the same digest form a "side", and a server that disagrees with a majority of the voters is "odd". An odd
-// server quarantines itself (`isAside`): it neither serves reads nor leads. The alarm ends when an operator clears it,
-// or when only one side is left in the group. An alarm about states also ends when a later comparison finds them equal.
-//
-// A `Span` is a range of log entries that excludes `after` and includes `through`.
+// A difference raises an alarm (alarm.ts), and may quarantine the servers that disagree with the majority.
 import type { Cancel, Clock, Millis } from '@grp/core';
 import { causeText, defined, sleep, checkOptions, waitChecks, digestOfBytes } from '@grp/core/internal';
 import { type WaitOptions } from '../../checks.ts';
@@ -26,11 +20,12 @@ import type { RaftStatus } from '../../protocol/machine.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { LogIndex, ServerId } from '../../protocol/types.ts';
 import { statusOf } from '../status.ts';
-import { Outcomes, type Span } from './outcomes.ts';
+import { ReplicaAlarm } from './alarm.ts';
+import { OutcomeCheck } from './outcome-check.ts';
+import { Outcomes } from './outcomes.ts';
 import {
   checkScheme,
   isOpen,
-  judge,
   sparesOf,
   type Alarm,
   type CheckResponse,
@@ -87,8 +82,8 @@ const markLevel = 0;
 export class ReplicaCheck {
   readonly #ports: CheckPorts;
   readonly #outcomes = new Outcomes();
-  /** For each voter, the entry up to which its outcomes have been compared with this server's. */
-  readonly #compared = new Map<ServerId, LogIndex>();
+  readonly #outcomeCheck: OutcomeCheck;
+  readonly #alarm: ReplicaAlarm;
   /**
    * The latest mark (index 0 if there was none since startup). The pause before the next comparison counts from `at`.
    * `isJudged` becomes true when the digests for this mark have been collected and compared.
@@ -96,27 +91,24 @@ export class ReplicaCheck {
   #mark = { index: 0, at: 0, isJudged: true };
   /** This server's digest for the latest mark. */
   #digest: StateDigest | undefined;
-  /** The latest mark at which the states were found equal. */
-  #equalAt: LogIndex = 0;
-  #difference: ReplicaDifference | undefined;
-  #isQuarantined = false;
-  /** Differences up to this entry are ignored, because an operator has cleared them or only one side is left. */
-  #cleared: LogIndex = 0;
-  #saving: Promise<void> = Promise.resolve();
   /** Cancels the timer of the next round. Undefined while the check is stopped. */
   #cancelRound: Cancel | undefined;
 
   constructor(ports: CheckPorts) {
     this.#ports = ports;
+    const status = (): RaftStatus => ports.raft().status();
+    const isRunning = (): boolean => this.#cancelRound !== undefined;
+    this.#alarm = new ReplicaAlarm({ status, isRunning, save: ports.save, onChange: ports.onChange });
+    this.#outcomeCheck = new OutcomeCheck(this.#outcomes, this.#alarm, (id, outcomes) => this.#ask(id, { outcomes }));
   }
 
   get difference(): ReplicaDifference | undefined {
-    return this.#difference;
+    return this.#alarm.difference;
   }
 
   /** Whether this server is quarantined: it must neither serve reads nor lead. */
   get isAside(): boolean {
-    return this.#isQuarantined;
+    return this.#alarm.isQuarantined;
   }
 
   /** Wraps a state machine, so that this object sees each outcome, each mark and each restored snapshot. */
@@ -142,9 +134,7 @@ export class ReplicaCheck {
 
   /** Restores the alarm that was last passed to `save`. Call this before the log is opened. */
   resume(alarm: Alarm | undefined): void {
-    this.#difference = alarm?.difference;
-    this.#isQuarantined = alarm?.isAside === true;
-    this.#cleared = alarm?.cleared ?? 0;
+    this.#alarm.resume(alarm);
   }
 
   /**
@@ -155,8 +145,11 @@ export class ReplicaCheck {
   async clear(): Promise<void> {
     const { id: self, leader, commitIndex, configuration } = this.#ports.raft().status();
     if (leader === undefined) throw raftError('RAFT_NO_LEADER', { context: { id: self } });
-    this.#clearThrough(Math.max(commitIndex, this.#difference?.index ?? 0));
-    await Promise.all([this.#saving, ...allServers(configuration).map(async (id) => id !== self && this.#ask(id, {}))]);
+    this.#alarm.clearThrough(Math.max(commitIndex, this.#alarm.difference?.index ?? 0));
+    await Promise.all([
+      this.#alarm.saved,
+      ...allServers(configuration).map(async (id) => id !== self && this.#ask(id, {})),
+    ]);
   }
 
   start(): void {
@@ -169,7 +162,7 @@ export class ReplicaCheck {
     this.#cancelRound = undefined;
     this.#digest?.cancel();
     this.#outcomes.forget();
-    this.#compared.clear();
+    this.#outcomeCheck.reset();
   }
 
   /** Responds to another server's request. */
@@ -177,17 +170,17 @@ export class ReplicaCheck {
     const status = this.#status();
     // Only servers with the same term and leader are sure to have the same log, so tell others nothing about it.
     if (status?.leader === undefined || status.leader !== leader || status.term !== term) {
-      return { isAside: this.#isQuarantined };
+      return { isAside: this.#alarm.isQuarantined };
     }
-    this.#clearThrough(cleared);
+    this.#alarm.clearThrough(cleared);
     // A failure can be ignored, because the peer asks again.
     if (begin === true && status.role === 'leader') this.#begin(status).catch(() => {});
     return {
-      isAside: this.#isQuarantined,
+      isAside: this.#alarm.isQuarantined,
       applied: status.appliedIndex,
       ...defined({
-        difference: this.#difference,
-        cleared: this.#cleared || undefined,
+        difference: this.#alarm.difference,
+        cleared: this.#alarm.cleared || undefined,
         outcomes: outcomes && this.#outcomes.within(outcomes),
         state: state?.version === this.#ports.version ? this.#stateAt(state.index, status) : undefined,
       }),
@@ -217,11 +210,11 @@ export class ReplicaCheck {
 
       // Once this server has applied a new mark, collect the digests for it.
       const { index } = this.#mark;
-      const isBegun = index > newMarksAfter && this.#digest?.index === index;
-      if (isBegun && this.#digest?.cause !== undefined) {
+      const hasNewMark = index > newMarksAfter && this.#digest?.index === index;
+      if (hasNewMark && this.#digest?.cause !== undefined) {
         throw failure(causeText(this.#digest.cause), this.#digest.cause);
       }
-      const digests = isBegun ? await this.#compareStates(index) : undefined;
+      const digests = hasNewMark ? await this.#compareStates(index) : undefined;
       if (digests !== undefined) {
         retryUntil = Math.min(retryUntil, clock.now() + retryMs);
         const isComplete = digests.size === allServers(status.configuration).length;
@@ -231,9 +224,9 @@ export class ReplicaCheck {
 
       // Otherwise keep waiting. While there is no new mark, ask for one every `roundMs`.
       if (clock.now() >= deadline) {
-        throw failure(isBegun ? `it takes longer than ${timeoutMs} ms` : 'there is no leader');
+        throw failure(hasNewMark ? `it takes longer than ${timeoutMs} ms` : 'there is no leader');
       }
-      if (isBegun || clock.now() < askedAt + roundMs || status.leader === undefined) continue;
+      if (hasNewMark || clock.now() < askedAt + roundMs || status.leader === undefined) continue;
       askedAt = clock.now();
       // `#begin` fails if the leader has changed. In that case, the loop tries again after `roundMs`.
       newMarksAfter = Math.min(newMarksAfter, await this.#begin(status).catch(() => Infinity));
@@ -248,7 +241,7 @@ export class ReplicaCheck {
       index,
       isEqual: new Set(digests.values()).size === 1 && servers.every((id) => digests.has(id)),
       digests: Object.fromEntries(servers.map((id) => [id, textOf(digests.get(id))])),
-      ...defined({ difference: this.#difference }),
+      ...defined({ difference: this.#alarm.difference }),
     };
   }
 
@@ -269,17 +262,15 @@ export class ReplicaCheck {
   async #round(): Promise<void> {
     const { state } = this.#ports;
     const status = this.#ports.raft().status();
-    const known = this.#difference;
-    // End the alarm if only one side is left in the group.
-    if (known !== undefined && status.isCaughtUp && !isOpen(known, status.configuration)) {
-      this.#clearThrough(known.index);
-    }
-    // An operator may have cleared the alarm while this server was down. The leader's response would say so.
-    else if (known !== undefined && status.leader !== undefined && status.role !== 'leader') {
-      await this.#ask(status.leader, {});
+    const known = this.#alarm.difference;
+    if (known !== undefined) {
+      const hasOneSideLeft = status.isCaughtUp && !isOpen(known, status.configuration);
+      if (hasOneSideLeft) this.#alarm.clearThrough(known.index);
+      // An operator may have cleared the alarm while this server was down. The leader's response would say so.
+      else if (status.leader !== undefined && status.role !== 'leader') await this.#ask(status.leader, {});
     }
 
-    if (status.isCaughtUp) await this.#compareOutcomes(status);
+    if (status.isCaughtUp) await this.#outcomeCheck.compare(status);
     await this.#decideQuarantine(status);
 
     if (!status.isCaughtUp || state.digests === undefined || allServers(status.configuration).length < 2) return;
@@ -298,80 +289,11 @@ export class ReplicaCheck {
   #isComparisonDue(status: RaftStatus, mark: { readonly index: LogIndex; readonly at: Millis }): boolean {
     const { clock } = this.#ports;
     if (this.#digest?.value === 'pending') return false;
-    const isSuspect = this.#difference?.kind === 'state';
-    const hasNews = status.role === 'leader' && this.#outcomes.span.through > mark.index;
-    const pauseMs = isSuspect || mark.index === 0 ? pausesMs.short : pausesMs.long;
+    const statesDiffer = this.#alarm.difference?.kind === 'state';
+    const leadsNewCommands = status.role === 'leader' && this.#outcomes.span.through > mark.index;
+    const pauseMs = statesDiffer || mark.index === 0 ? pausesMs.short : pausesMs.long;
     const isDue = clock.now() >= mark.at + Math.max(pauseMs, pauseFactor * (this.#digest?.tookMs ?? 0));
-    return isDue && (isSuspect || hasNews);
-  }
-
-  /** Finds the first new entry whose outcome differs on some voter, and then compares all voters' outcomes for it. */
-  async #compareOutcomes({ id: self, configuration }: RaftStatus): Promise<void> {
-    const voters = configuration.voters.filter((id) => id !== self);
-    for (const id of this.#compared.keys()) if (!voters.includes(id)) this.#compared.delete(id);
-    const firstIndexes = await Promise.all(voters.map((id) => this.#firstDifference(id, self)));
-    const known = this.#difference;
-    // If no majority agreed on an earlier difference, judge it again. A server that was missing then may decide it now.
-    const undecided = known?.kind === 'outcome' && known.odd.length === 0 ? [known.index] : [];
-    for (const index of new Set([...undecided, Math.min(...firstIndexes)])) {
-      if (index === Infinity) continue;
-      const span = { after: index - 1, through: index };
-      const digests = new Map<ServerId, number>();
-      const digestOn = async (id: ServerId): Promise<void> => {
-        const outcomes =
-          id === self ? this.#outcomes.within(span) : (await this.#askIfSupported(id, { outcomes: span }))?.outcomes;
-        if (outcomes !== undefined) digests.set(id, outcomes.digest);
-      };
-      await Promise.all([self, ...voters].map(digestOn));
-      this.#judge({ kind: 'outcome', index, since: index }, digests);
-    }
-  }
-
-  /**
-   * Returns the first entry, among those not compared yet, whose outcome differs between this server and the voter
-   * `id`. Returns Infinity if there is none, if the voter cannot be compared now, or if one of the two is already known
-   * to be odd.
-   */
-  async #firstDifference(id: ServerId, self: ServerId): Promise<LogIndex> {
-    const after = this.#compared.get(id);
-    const { through } = this.#outcomes.span;
-    if (after !== undefined && after >= through) return Infinity;
-    const response = await this.#ask(id, {
-      outcomes: { after: Math.max(after ?? 0, this.#cleared, this.#outcomes.span.after), through },
-    });
-    if (response === 'unable') this.#compared.set(id, through);
-    if (response === 'unable' || response?.applied === undefined) return Infinity;
-    this.#adopt(response.difference, self);
-    const isKnown = this.#difference?.odd.some((odd) => odd === id || odd === self) === true;
-    const first = !isKnown && this.#differs(response) ? await this.#bisect(id, response.outcomes as Span) : Infinity;
-    // If the search was interrupted (`first` is undefined), the next round compares these entries again.
-    if (first !== undefined) this.#compared.set(id, Math.min(through, response.applied));
-    return first ?? Infinity;
-  }
-
-  /** Whether the response's outcomes differ from this server's. False if this server doesn't know that whole span. */
-  #differs({ outcomes }: CheckResponse): boolean {
-    const own = outcomes && this.#outcomes.within(outcomes);
-    return (
-      own !== undefined &&
-      own.after === outcomes?.after &&
-      own.through === outcomes.through &&
-      own.digest !== outcomes.digest
-    );
-  }
-
-  /**
-   * Finds the first differing entry in a span that is known to differ. Returns undefined if the peer stops responding.
-   */
-  async #bisect(id: ServerId, { after, through }: Span): Promise<LogIndex | undefined> {
-    while (through - after > 1) {
-      const middle = Math.floor((after + through) / 2);
-      const response = await this.#askIfSupported(id, { outcomes: { after, through: middle } });
-      if (response?.applied === undefined) return undefined;
-      if (this.#differs(response)) through = middle;
-      else after = middle;
-    }
-    return through;
+    return isDue && (statesDiffer || leadsNewCommands);
   }
 
   /**
@@ -391,18 +313,8 @@ export class ReplicaCheck {
     );
     if (responses.some(([, digest]) => digest === 'pending')) return undefined;
     const digests = new Map(responses.filter((pair): pair is [ServerId, number] => typeof pair[1] === 'number'));
-    this.#judge({ kind: 'state', index, since: this.#equalAt + 1 }, digests);
-
-    const known = this.#difference;
-    // To prove equality, every server involved in the known difference must take part, or all servers if there is none.
-    const needed = known?.sides.flat().filter((id) => servers.includes(id)) ?? servers;
-    const isEqual = new Set(digests.values()).size === 1 && needed.every((id) => digests.has(id));
-    if (isEqual && index > Math.max(this.#equalAt, known?.index ?? 0)) {
-      this.#equalAt = index;
-      // Equal states don't end an alarm about outcomes. Its cause may be a field that snapshots omit, and which the
-      // digest of the state therefore doesn't cover.
-      if (known?.kind === 'state') this.#endAlarm();
-    }
+    this.#alarm.judge({ kind: 'state', index, since: this.#alarm.equalAt + 1 }, digests);
+    this.#alarm.noteEqualStates(index, digests, servers);
     return digests;
   }
 
@@ -416,84 +328,19 @@ export class ReplicaCheck {
   }
 
   /**
-   * Raises the alarm if the digests differ. An existing alarm is updated only if more servers turn out to be odd.
-   * @param where what was compared at which entry, and the earliest entry that may have caused a difference (`since`)
-   */
-  #judge(where: Pick<ReplicaDifference, 'kind' | 'index' | 'since'>, digests: ReadonlyMap<ServerId, number>): void {
-    const { id: self, configuration } = this.#ports.raft().status();
-    const known = this.#difference;
-    const verdict = judge(digests, configuration, known?.odd ?? []);
-    if (verdict === undefined || this.#isSettled(where)) return;
-    if (known !== undefined && verdict.odd.every((id) => known.odd.includes(id))) return;
-    const odd = [...new Set([...(known?.odd ?? []), ...verdict.odd])];
-    // An alarm about outcomes keeps its kind, so that equal states cannot end it later.
-    const kind = known?.kind === 'outcome' ? known.kind : where.kind;
-    this.#setAlarm({ ...where, kind, sides: verdict.sides, odd }, this.#isQuarantined || verdict.odd.includes(self));
-  }
-
-  /**
-   * Adopts a difference that a peer has found, for example while this server was down. It replaces a known difference
-   * only if it names odd servers and the known one doesn't.
-   */
-  #adopt(reported: ReplicaDifference | undefined, self: ServerId): void {
-    const known = this.#difference;
-    if (reported === undefined || this.#isSettled(reported)) return;
-    if (!isOpen(reported, this.#ports.raft().status().configuration)) return;
-    if (known === undefined || (known.odd.length === 0 && reported.odd.length > 0)) {
-      this.#setAlarm(reported, reported.odd.includes(self));
-    }
-  }
-
-  /** Whether a difference is obsolete, because it was cleared or the states have been found equal since. */
-  #isSettled({ kind, index }: Pick<ReplicaDifference, 'kind' | 'index'>): boolean {
-    return index <= this.#cleared || (kind === 'state' && index <= this.#equalAt);
-  }
-
-  /** Marks all differences up to `index` as cleared, and ends the alarm if it is about one of them. */
-  #clearThrough(index: LogIndex = 0): void {
-    if (index <= this.#cleared || this.#cancelRound === undefined) return;
-    this.#cleared = index;
-    if (this.#difference !== undefined && this.#isSettled(this.#difference)) this.#endAlarm();
-    else this.#save();
-  }
-
-  #endAlarm(): void {
-    this.#setAlarm(undefined, false);
-  }
-
-  #save(): void {
-    this.#saving = this.#ports.save({
-      difference: this.#difference,
-      isAside: this.#isQuarantined,
-      cleared: this.#cleared,
-    });
-  }
-
-  /**
    * Limits the quarantine to a minority of the voters. With a nondeterministic state machine, several servers can each
    * find themselves odd, but a majority must keep serving. So an odd voter stays in quarantine only if the quarantined
    * voters with lower ids leave room for it. For example, a group of three can spare one voter (`sparesOf`). If a and b
    * are both odd, a stays in quarantine and b serves again.
    */
   async #decideQuarantine({ id: self, configuration }: RaftStatus): Promise<void> {
-    const known = this.#difference;
+    const known = this.#alarm.difference;
     if (known === undefined || !known.odd.includes(self) || !configuration.voters.includes(self)) return;
     const responses = await Promise.all(
       configuration.voters.filter((id) => id < self).map((id) => this.#askIfSupported(id, {})),
     );
     const quarantinedCount = responses.filter((response) => response?.isAside === true).length;
-    if (this.#difference === known) this.#setAlarm(known, quarantinedCount < sparesOf(configuration));
-  }
-
-  /** Updates the alarm, stores it and reports the change. Does nothing while the check is stopped. */
-  #setAlarm(difference: ReplicaDifference | undefined, isQuarantined: boolean): void {
-    if (this.#cancelRound === undefined || (difference === this.#difference && isQuarantined === this.#isQuarantined)) {
-      return;
-    }
-    this.#difference = difference;
-    this.#isQuarantined = isQuarantined;
-    this.#save();
-    this.#ports.onChange();
+    if (this.#alarm.difference === known) this.#alarm.setQuarantined(quarantinedCount < sparesOf(configuration));
   }
 
   /**
@@ -521,9 +368,9 @@ export class ReplicaCheck {
   /** Sends a request. The two servers also exchange `cleared`, which is how the clearing of an alarm spreads. */
   async #ask(id: ServerId, asked: RequestBody): Promise<CheckResponse | 'unable' | undefined> {
     const { term, leader = null } = this.#ports.raft().status();
-    const cleared = defined({ cleared: this.#cleared || undefined });
+    const cleared = defined({ cleared: this.#alarm.cleared || undefined });
     const response = await this.#ports.ask(id, { scheme: checkScheme, term, leader, ...cleared, ...asked });
-    if (response !== 'unable') this.#clearThrough(response?.cleared);
+    if (response !== 'unable') this.#alarm.clearThrough(response?.cleared);
     return response;
   }
 
