@@ -26,17 +26,7 @@ import {
   type Streams,
   type SizedState,
 } from '@grp/core';
-import {
-  causeText,
-  defined,
-  sleep,
-  nextTurn,
-  within,
-  type MemorySize,
-  type OwnStore,
-  firstNodeOf,
-  Histogram,
-} from '@grp/core/internal';
+import { defined, nextTurn, within, type MemorySize, type OwnStore, firstNodeOf, Histogram } from '@grp/core/internal';
 import { openLog, type Log, type LogConfig, type SnapshotReader } from '@grp/storage';
 import { newestLevel } from '@grp/storage/internal';
 import manifest from '../../package.json' with { type: 'json' };
@@ -53,7 +43,7 @@ import type { GroupOptions, Surroundings } from '../managed/group/state.ts';
 import { lineageToAdopt, wireGroup } from '../managed/lineage.ts';
 import { ownStoreOf } from '../managed/own-store.ts';
 import type { AskServer, GroupResponses, GroupRequest } from '../managed/rpc.ts';
-import { notReadyBy, notReadyByConflict, notReadyByFounders, roleNews, type NotReady } from '../managed/readiness.ts';
+import { notReadyBy, notReadyByConflict, notReadyByFounders, type NotReady } from '../managed/readiness.ts';
 import { statusOf } from '../managed/status.ts';
 import type { RaftNetwork } from '../network/network.ts';
 import { allVoters } from '../protocol/configurations.ts';
@@ -64,6 +54,8 @@ import { createManagedRaft, summaryOf } from '../server/node.ts';
 import type { Raft, RaftEvent, RaftOptions, ReadOptions } from '../server/api.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import { newcomer, type Identity, type ServerFolder } from './server-folder.ts';
+import { ServerReporter } from './server-reporter.ts';
+import { openBackup, takeSnapshot } from './server-snapshots.ts';
 import type { OpenDisk } from './server-system.ts';
 
 /** What a server gets from the node or program that runs it. */
@@ -143,11 +135,15 @@ interface OpenServer {
   readonly disk: OpenDisk;
 }
 
+/** What the last poll has found against serving. Both fields are absent if the server may serve. */
+interface Objection {
+  readonly refusal?: NotReady;
+  readonly conflict?: GroupConflict;
+}
+
 const responseTimeoutMs: Millis = 1_000;
-/** How often `takeSnapshot` and `openBackup` recheck the status. It is unrelated to `#poll`. */
-const recheckMs: Millis = 20;
-/** How long `openBackup` waits for a leader to be elected. */
-const leaderWaitMs: Millis = 2_000;
+/** These events make the manager poll immediately. `differ` and `agree` are results of the comparison of replicas. */
+const eventsForManager = new Set<RaftEvent['type']>(['role', 'configuration', 'differ', 'agree']);
 
 /** One server of a Raft group, with its identity and its log. */
 export class ManagedServer {
@@ -166,8 +162,7 @@ export class ManagedServer {
   readonly #ports: ServerPorts;
   readonly #options: ServerOptions;
   readonly #stateMachine: StateMachine;
-  /** Limits how often role changes are logged. Returns undefined for a change that should not be logged. */
-  readonly #countUnloggedRoles = roleNews();
+  readonly #reporter: ServerReporter;
   #identity: Identity | undefined;
   #open: OpenServer | undefined;
   /** The result of `client`, with the name under which it asks for the group. */
@@ -177,9 +172,7 @@ export class ManagedServer {
   #opening: Promise<void> = Promise.resolve();
   /** True if `resume` found an "orphaned" log: one that has data, but no identity files. */
   #hasOrphanedLog = false;
-  #slowFollowers: readonly string[] = [];
-  #conflict: GroupConflict | undefined;
-  #refusal: NotReady | undefined;
+  #objection: Objection = {};
   /** True once a conflict has stopped this server permanently. */
   #isFenced = false;
   #isStopped = false;
@@ -189,6 +182,7 @@ export class ManagedServer {
     const { group, name, sized, isUnread } = options;
     this.#ports = ports;
     this.#options = options;
+    this.#reporter = new ServerReporter(logger, group);
     this.group = group;
     this.clock = clock;
     this.ask = ports.ask;
@@ -217,7 +211,7 @@ export class ManagedServer {
 
   /** The current `Raft`. @throws GrpError RAFT_STARTING if the log is not open, or the server must not serve */
   get raft(): Raft {
-    return this.#requireOpen(this.#refusal === undefined).raft;
+    return this.#requireOpen(this.refusal).raft;
   }
 
   /**
@@ -236,7 +230,7 @@ export class ManagedServer {
    * Returns the client through which this server sends requests to its group. Commands go straight to the leader, even
    * if that is this server, and the client refuses servers of any other group. `stop` closes it.
    *
-   * Ask for it anew for each request. A node's client names the lineage, so it is replaced if this server takes another.
+   * Ask for it anew for each request. A node's client names the lineage, so it is replaced when the lineage changes.
    * @throws GrpError RAFT_STOPPED
    */
   client(): RaftClient {
@@ -256,17 +250,17 @@ export class ManagedServer {
 
   /** Why this server must not serve although its log is open, as of the last poll. */
   get refusal(): NotReady | undefined {
-    return this.#refusal;
+    return this.#objection.refusal;
   }
 
   /** The conflict that causes `refusal`. Undefined if the server may serve, or is merely still checking its group. */
   get conflict(): GroupConflict | undefined {
-    return this.#conflict;
+    return this.#objection.conflict;
   }
 
   /** Whether the server is running, has no `refusal`, and is not recovering entries that its disk has lost. */
   get isServing(): boolean {
-    return this.#refusal === undefined && summaryOf(this.current)?.isRecovering === false;
+    return this.refusal === undefined && summaryOf(this.current)?.isRecovering === false;
   }
 
   /**
@@ -287,7 +281,7 @@ export class ManagedServer {
 
   /** On the leader, the names of the nodes that respond but lag by seconds, as of the last poll. */
   get slowFollowers(): readonly string[] {
-    return this.#slowFollowers;
+    return this.#reporter.slowFollowers;
   }
 
   /** Whether this server is the only voter and dropped an incomplete end of its log when it started. */
@@ -303,7 +297,7 @@ export class ManagedServer {
 
   /** Returns why the server cannot serve right now, or undefined if it is ready. */
   notReady(): NotReady | undefined {
-    if (this.#refusal !== undefined) return this.#refusal;
+    if (this.refusal !== undefined) return this.refusal;
     const status = this.status();
     if (status === undefined) return { code: 'starting', reason: 'it reads its log' };
     // A server is "aside", or quarantined, if its state differs from that of the majority.
@@ -315,17 +309,8 @@ export class ManagedServer {
     const awaited = this.manager.awaitedFounders() ?? [];
     if (awaited.length > 0) return notReadyByFounders(awaited, this.group);
 
-    // Without a leader, the reason names the voters that do not respond.
-    const running = status.leader === undefined ? this.manager.running() : [];
-    const voters = status.configuration.voters.map((id) => ({
-      id,
-      node: this.manager.nodeOf(id),
-      isSilent: !running.includes(id),
-    }));
-    return (
-      notReadyBy(this.group, status, this.manager.isRemoved, status.leader === undefined ? voters : []) ??
-      this.#awaitedVote(status)
-    );
+    const voters = status.leader === undefined ? this.#describeVoters(status) : [];
+    return notReadyBy(this.group, status, this.manager.isRemoved, voters) ?? this.#awaitedVote(status);
   }
 
   /** Returns the address of another server of the group, if it is known. */
@@ -349,12 +334,13 @@ export class ManagedServer {
   async resume(signal?: AbortSignal): Promise<boolean> {
     const { folder } = this.#ports;
     const stored = await folder.readIdentity();
-    if (stored === undefined) this.#hasOrphanedLog = await folder.findOrphanedLog();
-    else {
-      await folder.requireLog();
-      await this.#openLog(stored, 'stored', signal);
+    if (stored === undefined) {
+      this.#hasOrphanedLog = await folder.findOrphanedLog();
+      return false;
     }
-    return stored !== undefined;
+    await folder.requireLog();
+    await this.#openLog(stored, 'stored', signal);
+    return true;
   }
 
   /**
@@ -446,24 +432,8 @@ export class ManagedServer {
    * Ensures that there is a snapshot of everything applied so far. Returns false if that takes more than `timeoutMs`.
    * @throws GrpError RAFT_SNAPSHOT_FAILED if two attempts fail, or if one has failed when the time runs out
    */
-  async takeSnapshot(timeoutMs: Millis, signal?: AbortSignal): Promise<boolean> {
-    const { raft, clock, consistency } = this;
-    const deadline = clock.now() + timeoutMs;
-    const { id, appliedIndex } = raft.status();
-    const failedBefore = consistency.snapshotFailures.count;
-    if (raft.status().snapshotIndex < appliedIndex) raft.snapshot();
-
-    while (raft.status().snapshotIndex < appliedIndex) {
-      const { count, cause } = consistency.snapshotFailures;
-      const isLate = clock.now() > deadline;
-      if (count - failedBefore >= (isLate ? 1 : 2)) {
-        throw raftError('RAFT_SNAPSHOT_FAILED', { context: { id, reason: causeText(cause) }, cause });
-      }
-      if (isLate) return false;
-      signal?.throwIfAborted();
-      await sleep(clock, recheckMs);
-    }
-    return true;
+  takeSnapshot(timeoutMs: Millis, signal?: AbortSignal): Promise<boolean> {
+    return takeSnapshot(this, timeoutMs, signal);
   }
 
   /**
@@ -471,24 +441,19 @@ export class ManagedServer {
    * @throws GrpError RAFT_SNAPSHOT_SLOW, and the errors of `read` and `takeSnapshot`
    */
   async openBackup(timeoutMs: Millis, signal?: AbortSignal): Promise<SnapshotReader> {
-    const { raft, log } = this.#requireOpen(this.#refusal === undefined);
-    const { clock } = this;
-    const deadline = clock.now() + Math.min(timeoutMs, leaderWaitMs);
-    while (raft.status().leader === undefined && clock.now() < deadline) {
-      signal?.throwIfAborted();
-      await sleep(clock, recheckMs);
-    }
-    // A linearizable read waits until this server has applied everything that was acknowledged.
-    await raft.read(() => undefined, defined({ timeoutMs, signal }));
-    if (!(await this.takeSnapshot(timeoutMs, signal))) {
-      throw raftError('RAFT_SNAPSHOT_SLOW', { context: { timeoutMs } });
-    }
-    return log.snapshots.open();
+    const { log } = this.#requireOpen(this.refusal);
+    return openBackup(this, log, timeoutMs, signal);
   }
 
   /** Whether a program runs this server through `openRaft`, rather than a node. */
   get #isEmbedded(): boolean {
     return this.#options.recoverCommand === undefined;
+  }
+
+  /** Lists the voters with their nodes, so that a server without a leader can say which nodes to start. */
+  #describeVoters({ configuration }: RaftStatus) {
+    const running = this.manager.running();
+    return configuration.voters.map((id) => ({ id, node: this.manager.nodeOf(id), isSilent: !running.includes(id) }));
   }
 
   /**
@@ -504,8 +469,9 @@ export class ManagedServer {
     return { code: 'not-added', reason: `it waits to replace the voter ${lost}` };
   }
 
-  #requireOpen(mayServe: boolean): OpenServer {
-    if (this.#open !== undefined && mayServe) return this.#open;
+  /** Returns the open server, unless there is an `obstacle` to using it. @throws GrpError RAFT_STARTING */
+  #requireOpen(obstacle: NotReady | GroupConflict | undefined): OpenServer {
+    if (this.#open !== undefined && obstacle === undefined) return this.#open;
     const reason = this.#ports.explain?.() ?? this.notReady()?.reason ?? 'it is starting';
     throw raftError('RAFT_STARTING', { context: { group: this.group, reason } });
   }
@@ -517,7 +483,7 @@ export class ManagedServer {
     const addressOf = (id: ServerId): string | undefined =>
       id === this.#identity?.id ? localAddress : this.addressOf(id);
     const leader = (): string | undefined => {
-      const id = this.#refusal === undefined ? summaryOf(this.current)?.leader : undefined;
+      const id = this.refusal === undefined ? summaryOf(this.current)?.leader : undefined;
       return id === undefined ? undefined : addressOf(id);
     };
     // A program's contacts are the servers of its group, whereas those of a node include nodes without this group.
@@ -546,7 +512,7 @@ export class ManagedServer {
   #newConsistency(): ReplicaConsistency {
     const { clock, logger, folder, onError, onFatal } = this.#ports;
     // Unlike the getter `raft`, this also works while the server is still checking its group.
-    const raft = (): Raft => this.#requireOpen(this.#conflict === undefined).raft;
+    const raft = (): Raft => this.#requireOpen(this.conflict).raft;
     const group = () => ({
       name: this.group,
       wireName: this.wireName,
@@ -751,24 +717,16 @@ export class ManagedServer {
 
   /** Acts on the manager's latest findings. The manager calls this after each of its polls. */
   #poll(): void {
-    const { group, dataDir } = this.#options;
     const { manager } = this;
     const open = this.#open;
     this.budget?.look(manager);
-
-    // Decide whether the server may serve.
-    const conflict = open && manager.conflict();
-    this.#conflict = conflict;
-    const isChecking = open !== undefined && manager.isChecking;
-    if (conflict !== undefined) this.#refusal = notReadyByConflict(conflict, group, dataDir);
-    else {
-      this.#refusal = isChecking ? { code: 'starting', reason: 'it asks the other nodes for their group' } : undefined;
-    }
+    this.#objection = open === undefined ? {} : this.#findObjection();
+    const { conflict } = this.#objection;
 
     // An empty server takes the lineage of the group that has added it, even if it adopted a different one earlier.
     const adding = manager.addingGroup();
     if (adding !== undefined) this.#takeLineage(adding.lineage);
-    this.#noteSlowFollowers();
+    this.#reporter.noteFollowers(this.status(), (id) => manager.nodeOf(id));
     this.#ports.onPoll();
 
     // A final conflict fences the server. Two servers with the same id must not both vote, and a group that has been
@@ -778,42 +736,23 @@ export class ManagedServer {
     open?.raft.close().catch(this.#ports.onFatal);
   }
 
-  #noteSlowFollowers(): void {
-    const followers = Object.entries(this.status()?.followers ?? {});
-    const nodes = followers.filter(([, { isSlow }]) => isSlow).map(([id]) => this.manager.nodeOf(id));
-    const hint = 'It stores entries seconds later than the others. Check its network and its disk.';
-    for (const follower of nodes) {
-      if (!this.#slowFollowers.includes(follower)) {
-        this.#ports.logger.log('warn', 'raft.slow-follower', { group: this.group, follower, hint });
-      }
+  #findObjection(): Objection {
+    const conflict = this.manager.conflict();
+    if (conflict !== undefined) {
+      return { conflict, refusal: notReadyByConflict(conflict, this.group, this.#options.dataDir) };
     }
-    this.#slowFollowers = nodes;
+    if (!this.manager.isChecking) return {};
+    return { refusal: { code: 'starting', reason: 'it asks the other nodes for their group' } };
   }
 
-  /**
-   * Logs and acts on an event of the `Raft`, and passes it on to the owner. `differ` and `agree` are results of the
-   * comparison of replicas.
-   */
+  /** Acts on an event of the `Raft`, and passes it on to the owner. */
   #onEvent(event: RaftEvent): void {
-    const { logger, onEvent, onFatal } = this.#ports;
-    const { group } = this;
-    const { type } = event;
-    if (type === 'role') {
-      const { role, term, leader = '' } = event;
-      if (leader !== '') this.leaderChanges++;
-      const repeated = this.#countUnloggedRoles(event);
-      if (repeated !== undefined) {
-        logger.log('info', 'raft.role', { group, role, term, leader, ...(repeated > 0 && { repeated }) });
-      }
-    } else if (type === 'configuration') {
-      const { voters, learners } = event.configuration;
-      const servers = { voters: voters.join(' '), learners: learners.join(' ') };
-      logger.log('info', 'raft.configuration', { group, index: event.index, ...servers });
-    } else if (type === 'recovered') logger.log('info', 'raft.recovered', { group });
-    else if (type === 'called') this.#adoptLineage(event.group);
-    else if (type === 'fault') onFatal(event.error);
-    if (type === 'role' || type === 'configuration' || type === 'differ' || type === 'agree') this.manager.notice();
-    onEvent(event);
+    this.#reporter.noteEvent(event);
+    if (event.type === 'role' && (event.leader ?? '') !== '') this.leaderChanges++;
+    if (event.type === 'called') this.#adoptLineage(event.group);
+    if (event.type === 'fault') this.#ports.onFatal(event.error);
+    if (eventsForManager.has(event.type)) this.manager.notice();
+    this.#ports.onEvent(event);
   }
 
   /**
