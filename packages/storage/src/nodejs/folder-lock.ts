@@ -7,24 +7,32 @@
 // - `NAME.twin` is a copy of the record, so that one corrupt file doesn't keep a server from restarting.
 // - `NAME.socket-TOKEN` shows whether a holder without the kernel lock is still running (liveness-socket.ts).
 //
-// A process first takes the kernel lock, and then creates the record. It needs both, because some processes rely on the
-// record alone, because they have no kernel locks, as on Node.js 20. If a record already
-// exists, `mayBeRunning` decides whether its writer could still be alive. If not, the record is stale, and `claim`
-// replaces it.
-//
-// The end of this file defines the DISK_* errors, which node-disk.ts also uses.
-import { createHash, randomUUID } from 'node:crypto';
-import { readFile, readlink, rm, stat as statOf, writeFile } from 'node:fs/promises';
-import { hostname } from 'node:os';
-import { dirname, join } from 'node:path';
-import { defineErrors, type GrpError } from '@grp/core';
-import { defined, systemErrorCode, unlessMissing, checkValue, is } from '@grp/core/internal';
+// A process first takes the kernel lock, and then creates the record. It needs both, because a process without kernel
+// locks, as on Node.js 20, relies on the record alone. If a record already exists, lock-holder.ts decides whether its
+// writer could still be alive. If not, the record is stale, and `claim` replaces it.
+import { randomUUID } from 'node:crypto';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { GrpError } from '@grp/core';
+import { unlessMissing, checkValue, is } from '@grp/core/internal';
+import { diskError } from './disk-errors.ts';
 import { copyIfAbsent, renameFile } from './file-names.ts';
 import { lockByKernel } from './kernel-lock.ts';
-import { hasEnded, openLivenessSocket, removeLivenessSocket } from './liveness-socket.ts';
+import { openLivenessSocket, removeLivenessSocket } from './liveness-socket.ts';
+import {
+  describeClaim,
+  isThisProcess,
+  mayBeRunning,
+  parseHolder,
+  plainId,
+  type Holder,
+  type ProofOfLife,
+} from './lock-holder.ts';
 import { makeFolder } from './open-files.ts';
 
 const defaultName = '.lock';
+/** `claim` tries again only if another process changes the record meanwhile. The limit prevents a livelock. */
+const claimAttemptsMax = 10;
 
 /** Whether a file is part of a lock with the default name. `nodeDisk` hides these files from its users. */
 export function isLockFile(file: string): boolean {
@@ -36,8 +44,8 @@ export function isLockFile(file: string): boolean {
  * lock. Rejects if the directory is already locked, even by this process.
  *
  * A lock left behind by a crashed process is normally taken over automatically. But if either process has no operating
- * system lock (Node.js 20), it may be impossible to tell whether the holder is still
- * running, for example if it is on another host. The call then rejects, and the error names the file to delete.
+ * system lock (Node.js 20), it may be impossible to tell whether the holder is still running, for example if it is on
+ * another host. The call then rejects, and the error names the file to delete.
  * @param name the name of the lock file (default `.lock`)
  * @throws GrpError DISK_LOCKED, with `file`, `pid` and `host` in its context
  */
@@ -47,25 +55,38 @@ export async function lockFolder(folder: string, name: string = defaultName): Pr
   await makeFolder(folder);
   const record = join(folder, name);
 
-  // The outcome is `held` (we have the lock), `busy` (someone else has it) or `unsupported`.
+  const proof = await acquireProofOfLife(folder, record);
+  try {
+    const claimant = { lock: record, text: await describeClaim(record, proof), proof };
+    const holder = await claim(record, claimant);
+    if (holder !== undefined) throw await lockedError({ folder, file: record }, holder);
+    // Only the winner writes the twin. Until it does, any leftover twin still describes the previous holder.
+    await renameFile(await writeDraft(record, claimant.text), twinOf(record));
+
+    let released: Promise<void> | undefined;
+    return () => (released ??= removeRecord(claimant).finally(proof.release));
+  } catch (cause) {
+    await proof.release();
+    throw cause;
+  }
+}
+
+/**
+ * Takes the kernel lock, or opens a liveness socket where there are no kernel locks.
+ * @throws GrpError DISK_LOCKED if someone else has the kernel lock
+ */
+async function acquireProofOfLife(
+  folder: string,
+  record: string,
+): Promise<ProofOfLife & { readonly release: () => Promise<void> }> {
   const lock = await lockByKernel(`${record}.kernel`);
+  if (lock.state === 'held') return { by: 'kernel', release: lock.release };
   if (lock.state === 'busy') {
     const hint = 'Stop that process first, or use another directory.';
     throw await lockedError({ folder, file: record }, await readHolder(record), hint);
   }
-
-  // Other processes need proof that this one is alive: the kernel lock if there is one, and otherwise a socket.
-  const socket = lock.state === 'held' ? undefined : await openLivenessSocket(record);
-  const releaseProof = lock.state === 'held' ? lock.release : async () => socket?.close();
-  try {
-    const claimed = await claimRecord(record, lock.state === 'held', socket?.token);
-    if ('holder' in claimed) throw await lockedError({ folder, file: record }, claimed.holder);
-    let released: Promise<void> | undefined;
-    return () => (released ??= claimed.release().finally(releaseProof));
-  } catch (cause) {
-    await releaseProof();
-    throw cause;
-  }
+  const socket = await openLivenessSocket(record);
+  return { by: 'socket', token: socket?.token, release: async () => socket?.close() };
 }
 
 const openedTwiceHint =
@@ -77,67 +98,15 @@ async function lockedError(
   holder: Partial<Holder>,
   hint?: string,
 ): Promise<GrpError> {
-  const self = await describeSelf();
-  const isThisProcess = (['pid', 'host', 'boot', 'pidNamespace', 'started'] as const).every(
-    (name) => holder[name] === self[name],
-  );
   const context = { ...place, pid: holder.pid ?? 'unknown', host: holder.host ?? 'an unknown host' };
-  return diskError('DISK_LOCKED', { context, hint: isThisProcess ? openedTwiceHint : hint });
+  return diskError('DISK_LOCKED', { context, hint: (await isThisProcess(holder)) ? openedTwiceHint : hint });
 }
 
-/**
- * The content of a record: the process that holds a directory. `boot`, `pidNamespace` and `started` come from /proc,
- * and are empty on systems other than Linux.
- */
-interface Holder {
-  readonly pid: number;
-  readonly host: string;
-  /** The kernel's boot id, which changes when the machine restarts. */
-  readonly boot: string;
-  readonly pidNamespace: string;
-  /** The start time of the process, which distinguishes it from a later process with the same pid. */
-  readonly started: string;
-  /** A random id for each attempt to lock. It starts with `kernelMark` if the holder also has the kernel lock. */
-  readonly id: string;
-  /** The token of the holder's `LivenessSocket`, if it has one. */
-  readonly socket?: string;
-  /** The directory's device and inode. They reveal a record that was merely copied here along with its directory. */
-  readonly inode?: string;
-}
-
-/**
- * The prefix of `Holder.id` when the writer also holds the kernel lock. Releases that predate the kernel lock don't
- * recognize such an id, so they assume that the holder is running and leave its record alone.
- */
-const kernelMark = 'kernel:';
-
-/**
- * Writes the record and its twin for this process. If several processes try concurrently, only one succeeds.
- * @param hasKernelLock whether this process holds the kernel lock
- * @param socket the token of this process's `LivenessSocket`, if it has one
- * @returns a function that removes the record, or else the process that holds the directory
- */
-async function claimRecord(
-  record: string,
-  hasKernelLock: boolean,
-  socket: string | undefined,
-): Promise<{ readonly release: () => Promise<void> } | { readonly holder: Partial<Holder> }> {
-  const self = { ...(await describeSelf()), inode: await readInode(record) };
-  const mine = encodeHolder(
-    hasKernelLock ? { ...self, id: `${kernelMark}${self.id}` } : { ...self, ...defined({ socket }) },
-  );
-  const holder = await claim(record, { lock: record, mine, hasKernelLock });
-  if (holder !== undefined) return { holder };
-  // Only the winner writes the twin. Until it does, any leftover twin still describes the previous holder.
-  await renameFile(await writeDraft(record, mine), twinOf(record));
-  return {
-    async release() {
-      // Remove the record only if it is still ours. An operator may have deleted it and started another process.
-      if ((await readText(record)) !== mine) return;
-      await rm(twinOf(record), { force: true });
-      await rm(record, { force: true });
-    },
-  };
+/** Removes the record if it is still ours. An operator may have deleted it and started another process. */
+async function removeRecord({ lock, text }: Claimant): Promise<void> {
+  if ((await readText(lock)) !== text) return;
+  await rm(twinOf(lock), { force: true });
+  await rm(lock, { force: true });
 }
 
 /** Reads a record, or its twin if the record is missing or corrupt. Returns an empty object if neither is valid. */
@@ -150,8 +119,8 @@ interface Claimant {
   /** The path of the directory's record. It stays the same when `claim` recurses to claim a takeover record. */
   readonly lock: string;
   /** The text of this process's record. */
-  readonly mine: string;
-  readonly hasKernelLock: boolean;
+  readonly text: string;
+  readonly proof: ProofOfLife;
 }
 
 /**
@@ -159,16 +128,15 @@ interface Claimant {
  * otherwise the process that is in the way, or an empty object if that process cannot be identified.
  */
 async function claim(record: string, claimant: Claimant): Promise<Partial<Holder> | undefined> {
-  const { lock, mine } = claimant;
-  const draft = await writeDraft(record, mine);
+  const { lock, text, proof } = claimant;
+  const draft = await writeDraft(record, text);
   try {
-    // An attempt is repeated only if another process changes the record meanwhile. The limit prevents a livelock.
-    for (let attempt = 0; attempt < 10; attempt++) {
+    for (let attempt = 0; attempt < claimAttemptsMax; attempt++) {
       if (await copyIfAbsent(draft, record)) return undefined;
       const seenText = await readText(record);
       if (seenText === undefined) continue; // The holder has just removed it.
       const holder = await readHolder(record);
-      if (await mayBeRunning(holder, claimant)) return holder;
+      if (await mayBeRunning(holder, lock, proof)) return holder;
 
       // The record is stale, and several processes may have noticed. If each simply replaced it, a slow one would
       // overwrite the winner's new record. So each must first claim a "takeover record", which is named after the stale
@@ -211,140 +179,4 @@ async function writeDraft(record: string, text: string): Promise<string> {
     throw cause;
   }
   return draft;
-}
-
-function encodeHolder(holder: Holder): string {
-  return JSON.stringify({ ...holder, sum: sumOf(holder) });
-}
-
-/** Returns undefined if the record is corrupt. A stored record may have no checksum. */
-function parseHolder(text: string): Partial<Holder> | undefined {
-  try {
-    const value = JSON.parse(text) as (Partial<Holder> & { readonly sum?: unknown }) | null;
-    if (typeof value !== 'object' || value === null) return undefined;
-    const { sum, ...holder } = value;
-    return sum === undefined || sum === sumOf(holder) ? holder : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-function sumOf(holder: Partial<Holder>): string {
-  return createHash('sha256').update(JSON.stringify(holder)).digest('hex').slice(0, 16);
-}
-
-/** Returns a record's `id` without `kernelMark`, or undefined if the id is missing or not safe in a file name. */
-function plainId({ id }: Partial<Holder>): string | undefined {
-  const plain = typeof id === 'string' && id.startsWith(kernelMark) ? id.slice(kernelMark.length) : id;
-  return typeof plain === 'string' && /^[\w-]{1,64}$/.test(plain) ? plain : undefined;
-}
-
-/** Whether the writer of a record may still be running. Returns true when in doubt. */
-async function mayBeRunning(holder: Partial<Holder>, { lock, hasKernelLock }: Claimant): Promise<boolean> {
-  // The record is corrupt or has no usable id, so nothing is known about its writer.
-  if (plainId(holder) === undefined) return true;
-  // The writer had the kernel lock and now we have it, which almost always means that the writer has exited.
-  if (hasKernelLock && holder.id?.startsWith(kernelMark) === true) return runsWithoutKernelLock(holder, lock);
-  // The writer's liveness socket may prove that it has exited.
-  if (await hasEnded(lock, holder.socket)) return false;
-
-  // Otherwise look for the process itself, which is possible only on the same host.
-  const self = await describeSelf();
-  if (typeof holder.pid !== 'number' || !Number.isInteger(holder.pid) || holder.pid <= 0) return true;
-  if (holder.host !== self.host) return true;
-  if (holder.boot !== self.boot) return false; // The machine has rebooted since.
-  // The writer is in another container with the same host name, so its pid means nothing here.
-  if (holder.pidNamespace !== self.pidNamespace) return true;
-  if (!processExists(holder.pid)) return false;
-  // The pid exists, but it may have been reused, so compare the start time too. It may also belong to a zombie: a
-  // process that has exited, but whose parent has not yet read the exit code.
-  const stat = await readStat(holder.pid);
-  return !stat.ended && holder.started === stat.started;
-}
-
-/**
- * Whether the writer of a record is provably still running, even though it no longer holds the kernel lock. A process
- * loses that lock when it closes any descriptor of the lock file (see fcntl(2)), which happens if it copies its own
- * directory.
- */
-async function runsWithoutKernelLock({ pid, boot, pidNamespace, started, inode }: Partial<Holder>, lock: string) {
-  const self = await describeSelf();
-  // `lockByKernel` also excludes other threads of this process, so a record with our pid is from a thread that has
-  // ended. A record with a different inode was copied from another directory, and its writer doesn't hold this one.
-  if (!Number.isInteger(pid) || pid === self.pid || inode !== (await readInode(lock))) return false;
-  if (self.started === '' || boot !== self.boot || pidNamespace !== self.pidNamespace) return false;
-  const stat = await readStat(pid as number);
-  return !stat.ended && stat.started === started;
-}
-
-/** Returns the device and inode of the directory that contains `record`. */
-async function readInode(record: string): Promise<string> {
-  const { dev, ino } = await statOf(dirname(record), { bigint: true });
-  return `${dev}:${ino}`;
-}
-
-function processExists(pid: number): boolean {
-  try {
-    process.kill(pid, 0); // Signal 0 only tests whether the process exists.
-    return true;
-  } catch (cause) {
-    return systemErrorCode(cause) !== 'ESRCH';
-  }
-}
-
-async function describeSelf(): Promise<Holder> {
-  const [boot, pidNamespace, { started }] = await Promise.all([
-    readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => ''),
-    readlink('/proc/self/ns/pid').catch(() => ''),
-    readStat(process.pid),
-  ]);
-  return { pid: process.pid, host: hostname(), boot: boot.trim(), pidNamespace, started, id: randomUUID() };
-}
-
-/** Reads a process's start time and state from /proc/PID/stat, see proc(5). `started` is empty if that fails. */
-async function readStat(pid: number): Promise<{ readonly started: string; readonly ended: boolean }> {
-  const stat = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '');
-  // Field 2, the program's name, can contain spaces and parentheses. So split after the last `)`, starting at field 3.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  // Field 22 is the start time in clock ticks since boot. Field 3 is the state, where Z means zombie and X means dead.
-  return { started: fields[19] ?? '', ended: ['Z', 'X', 'x'].includes(fields[0] ?? '') };
-}
-
-/** The errors of a real disk. The simulator's disk uses the same codes. */
-const diskError = defineErrors({
-  DISK_NOT_FOUND: { kind: 'not-found', message: 'There is no file $file.' },
-  DISK_FULL: { kind: 'failure', message: 'The disk is full ($operation of $file).', hint: 'Free some space.' },
-  DISK_IO: {
-    kind: 'failure',
-    message: 'The disk failed ($operation of $file: $problem).',
-    hint: 'The disk may be corrupt: check the system log.',
-  },
-  DISK_NOT_PERMITTED: {
-    kind: 'usage',
-    message: 'The permission model of Node.js forbids the $operation of $file.',
-    hint: 'Start Node.js without --permission. With it, a program cannot fsync, whatever else it may do.',
-  },
-  DISK_LOCKED: {
-    kind: 'conflict',
-    message: '$folder is in use by process $pid on $host.',
-    hint: 'Stop that process first, or use another directory. If you are sure that it is not running any more, delete $file.',
-  },
-});
-
-/** Whether a system error means that the disk is full or the quota is exhausted. */
-export function isDiskFull(cause: unknown): boolean {
-  return ['ENOSPC', 'EDQUOT'].includes(systemErrorCode(cause) ?? '');
-}
-
-/** Converts a system error from `operation` on `file` into the matching DISK_* error. */
-export function translated(cause: unknown, operation: string, file: string): GrpError {
-  const problem = systemErrorCode(cause) ?? String(cause);
-  const context = { operation, file, problem };
-  if (problem === 'ENOENT') return diskError('DISK_NOT_FOUND', { context, cause });
-  if (problem === 'ERR_ACCESS_DENIED') return diskError('DISK_NOT_PERMITTED', { context, cause });
-  // DISK_FULL tells the caller that it can retry once there is space. A failed sync has already lost data, so it is
-  // reported as DISK_IO even if the cause is a full disk.
-  const isFull = isDiskFull(cause) && !operation.startsWith('sync');
-  if (isFull) return diskError('DISK_FULL', { context, cause });
-  return diskError('DISK_IO', { context, cause });
 }

@@ -13,7 +13,8 @@ import { InvariantError, unlessMissing, checkOptions, checkValue, is } from '@gr
 import { wholeCheck } from '../checks.ts';
 import { diskSpace } from './disk-space.ts';
 import { renameFile, whenReleased } from './file-names.ts';
-import { translated, isLockFile, lockFolder } from './folder-lock.ts';
+import { translated } from './disk-errors.ts';
+import { isLockFile, lockFolder } from './folder-lock.ts';
 import { makeFolder, OpenFiles, syncFolder, type OpenFile } from './open-files.ts';
 import { isFolder, isReservedName } from './volumes.ts';
 

@@ -11,7 +11,7 @@ import { lstat, readdir, readFile, readlink, realpath, stat, symlink } from 'nod
 import { dirname, join, relative, sep } from 'node:path';
 import { defineErrors } from '@grp/core';
 import { parseRecord, systemErrorCode, unlessMissing } from '@grp/core/internal';
-import { isDiskFull } from './folder-lock.ts';
+import { isDiskFull } from './disk-errors.ts';
 import { lockByKernel } from './kernel-lock.ts';
 import { makeFolder, syncFolder } from './open-files.ts';
 import { replaceFile } from './replace-file.ts';
