@@ -151,3 +151,18 @@ test('while a node is down during a key rotation, only a node that cannot join i
   const outside = [{ role: 'swim', code: 'no-seed', reason: 'no seed has responded' }];
   expect(keyFindings({ key: 'new', notReady: outside })).toEqual(['c has another cluster key']);
 });
+
+// prettier-ignore
+test.each([
+  ['slow', 'The host of b is too slow', /^On b, find what uses the CPU:\n {2}top /],
+  ['certificate', 'b needs a new certificate', /^On b, replace the files .*:\n {2}sudo systemctl reload grp$/],
+  ['disk-low', 'The disk of b is almost full', /\n {2}.*df /],
+  ['keys-limit', 'b is running out of room for keys', /^On b, take this way out .*:\n {2}grp doctor/],
+  ['from-a-newer-release', 'b has a problem', /^On b, check the host:\n {2}grp doctor/],
+  ['constructor', 'b has a problem', /^On b, check the host:\n {2}grp doctor/],
+])('the warning %s is a notice with advice', (code, what, advice) => {
+  const warnings = [{ role: 'node', code, reason: 'its reason', since: iso(60) }];
+  const findings = healthOf(modelOf({ nodes: { b: { status: { warnings } } } }));
+  expect(findings).toMatchObject([{ level: 'notice', what, why: 'its reason', since: now - 60_000 }]);
+  expect(findings.map(({ todo, commands = [] }) => [todo, ...commands].join('\n  ')).join()).toMatch(advice);
+});
