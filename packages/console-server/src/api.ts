@@ -10,7 +10,8 @@ export {
   type HistogramDefinition,
 } from './history/charts.ts';
 export { clusterApi, peerApi } from './cluster-api.ts';
-export { LastResponses, type ClusterModel } from './cluster/cluster-state.ts';
+export { LastResponses } from './cluster/cluster-model.ts';
+export type { ClusterModel } from './cluster/cluster-state.ts';
 export { findingText, type Finding, type Headline } from './health/finding.ts';
 export { groupRemedies } from './health/headlines.ts';
 export { isTooOld, summarize, type ClusterSummary, type NodeSummary } from './health/health.ts';

@@ -7,7 +7,8 @@
 import type { Clock } from '@grp/core';
 import { parseRecord, settlesWithin } from '@grp/core/internal';
 import type { History, HistoryKind } from '@grp/host/internal';
-import { LastResponses, type ClusterModel, type NodeRow } from './cluster/cluster-state.ts';
+import { LastResponses } from './cluster/cluster-model.ts';
+import type { ClusterModel, NodeRow } from './cluster/cluster-state.ts';
 import type { ClusterView } from './cluster/cluster.ts';
 import { summarize, type ClusterSummary } from './health/health.ts';
 import { eventLines, type EventLine } from './history/event-lines.ts';

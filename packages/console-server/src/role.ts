@@ -17,7 +17,7 @@ import type { RunningRole } from '@grp/host';
 import { diskContents, type InternalRoleContext } from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
-import { clusterModel } from './cluster/cluster-state.ts';
+import { clusterModel } from './cluster/cluster-model.ts';
 import { ClusterEvents } from './cluster/cluster-events.ts';
 import { askedMax, ClusterView } from './cluster/cluster.ts';
 import { readFigures } from './history/figures.ts';

@@ -1,13 +1,8 @@
 import { notReadyCodes } from '@grp/host/api';
 import { expect, test } from 'vitest';
 import { startAdvice } from '../src/health/advice.ts';
-import {
-  LastResponses,
-  clusterModel as modelAt,
-  shownState,
-  type ClusterModel,
-  type NodeRow,
-} from '../src/cluster/cluster-state.ts';
+import { LastResponses, clusterModel as modelAt } from '../src/cluster/cluster-model.ts';
+import { shownState, type ClusterModel, type NodeRow } from '../src/cluster/cluster-state.ts';
 import { findingText } from '../src/health/finding.ts';
 import { reportsOn } from '../src/cluster/group-reports.ts';
 import { healthOf, problemsFirst, reasonRules, summarize } from '../src/health/health.ts';

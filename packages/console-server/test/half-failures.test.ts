@@ -1,6 +1,6 @@
 // Findings about hosts that still run, but whose port is closed or whose disk hangs.
 import { expect, test } from 'vitest';
-import { clusterModel } from '../src/cluster/cluster-state.ts';
+import { clusterModel } from '../src/cluster/cluster-model.ts';
 import { reasonAdvice } from '../src/health/advice.ts';
 import { leaderPortFindings } from '../src/health/leader-ports.ts';
 

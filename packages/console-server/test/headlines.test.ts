@@ -1,6 +1,7 @@
 // Headline, cards, list of nodes and timeline give one picture of unreachable nodes, from whichever node they are seen.
 import { describe, expect, test } from 'vitest';
-import { clusterModel, type ClusterModel } from '../src/cluster/cluster-state.ts';
+import { clusterModel } from '../src/cluster/cluster-model.ts';
+import type { ClusterModel } from '../src/cluster/cluster-state.ts';
 import { findingText } from '../src/health/finding.ts';
 import { summarize } from '../src/health/health.ts';
 import { IncidentLog } from '../src/history/incidents.ts';

@@ -2,7 +2,7 @@
 import { judgeGroup } from '@grp/core/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
-import { clusterModel } from '../src/cluster/cluster-state.ts';
+import { clusterModel } from '../src/cluster/cluster-model.ts';
 import { findingText } from '../src/health/finding.ts';
 import { reportsOn } from '../src/cluster/group-reports.ts';
 import { healthOf } from '../src/health/health.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { clusterModel } from '../src/cluster/cluster-state.ts';
+import { clusterModel } from '../src/cluster/cluster-model.ts';
 import { eventLines } from '../src/history/event-lines.ts';
 import { IncidentLog } from '../src/history/incidents.ts';
 import { JobIncidents } from '../src/history/job-incidents.ts';

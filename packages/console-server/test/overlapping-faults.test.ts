@@ -1,6 +1,7 @@
 // The headline and the history while several faults overlap, such as a crash during a partition.
 import { describe, expect, test } from 'vitest';
-import { clusterModel, type ClusterModel } from '../src/cluster/cluster-state.ts';
+import { clusterModel } from '../src/cluster/cluster-model.ts';
+import type { ClusterModel } from '../src/cluster/cluster-state.ts';
 import type { Json } from '../src/cluster/read.ts';
 import { findingText } from '../src/health/finding.ts';
 import { summarize } from '../src/health/health.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { clusterModel } from '../src/cluster/cluster-state.ts';
+import { clusterModel } from '../src/cluster/cluster-model.ts';
 import { stuckMemberFindings } from '../src/health/stuck-members.ts';
 
 const deaf = 'it receives no messages from the leader n1; no response over UDP from n1';

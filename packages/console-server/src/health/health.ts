@@ -131,7 +131,7 @@ const internalFields: ReadonlySet<string> = new Set<keyof NodeRow>([
   'raft',
   'clock',
   'key',
-  'isMute',
+  'lacksStatus',
   'ageMs',
   'notReady',
   'warnings',
@@ -351,9 +351,8 @@ function startFindings(rows: Rows): readonly Finding[] {
 function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
   const self = rows.find(({ isSelf }) => isSelf);
   if (self === undefined) return [];
-  const { name, roles, notReady, isMute } = self;
-  // `isMute` means that the node has responded, but without its status, usually because that took too long.
-  if (isMute === true) {
+  const { name, roles, notReady, lacksStatus } = self;
+  if (lacksStatus === true) {
     return [{ level: 'notice', what: `It is not known whether ${name} can write`, why: 'it is too busy to tell' }];
   }
   const waiting = builtInGroups.flatMap((group) => {
