@@ -14,6 +14,7 @@ export { LastResponses } from './cluster/cluster-model.ts';
 export type { ClusterModel } from './cluster/cluster-state.ts';
 export { findingText, type Finding, type Headline } from './health/finding.ts';
 export { groupRemedies } from './health/headlines.ts';
-export { isTooOld, summarize, type ClusterSummary, type NodeSummary } from './health/health.ts';
+export { isTooOld } from './health/health.ts';
+export { summarize, type ClusterSummary, type NodeSummary } from './health/summary.ts';
 export type { ClusterOverview } from './overview.ts';
 export type { Lane, Span, Timeline } from './history/timeline.ts';

@@ -10,7 +10,7 @@ import type { History, HistoryKind } from '@grp/host/internal';
 import { LastResponses } from './cluster/cluster-model.ts';
 import type { ClusterModel, NodeRow } from './cluster/cluster-state.ts';
 import type { ClusterView } from './cluster/cluster.ts';
-import { summarize, type ClusterSummary } from './health/health.ts';
+import { summarize, type ClusterSummary } from './health/summary.ts';
 import { eventLines, type EventLine } from './history/event-lines.ts';
 import { IncidentLog, type Incident } from './history/incidents.ts';
 import { JobIncidents } from './history/job-incidents.ts';

@@ -5,7 +5,9 @@ import { LastResponses, clusterModel as modelAt } from '../src/cluster/cluster-m
 import { shownState, type ClusterModel, type NodeRow } from '../src/cluster/cluster-state.ts';
 import { findingText } from '../src/health/finding.ts';
 import { reportsOn } from '../src/cluster/group-reports.ts';
-import { healthOf, problemsFirst, reasonRules, summarize } from '../src/health/health.ts';
+import { healthOf } from '../src/health/health.ts';
+import { reasonRules } from '../src/health/reason-findings.ts';
+import { problemsFirst, summarize } from '../src/health/summary.ts';
 import { judgementOf, servicesOf } from '../src/health/services.ts';
 
 const now = Date.parse('2026-01-02T03:10:00.000Z');

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { clusterModel } from '../src/cluster/cluster-model.ts';
 import type { ClusterModel } from '../src/cluster/cluster-state.ts';
 import { findingText } from '../src/health/finding.ts';
-import { summarize } from '../src/health/health.ts';
+import { summarize } from '../src/health/summary.ts';
 import { IncidentLog } from '../src/history/incidents.ts';
 import { judgementOf } from '../src/health/services.ts';
 

@@ -4,7 +4,7 @@ import { clusterModel } from '../src/cluster/cluster-model.ts';
 import type { ClusterModel } from '../src/cluster/cluster-state.ts';
 import type { Json } from '../src/cluster/read.ts';
 import { findingText } from '../src/health/finding.ts';
-import { summarize } from '../src/health/health.ts';
+import { summarize } from '../src/health/summary.ts';
 import { IncidentLog } from '../src/history/incidents.ts';
 
 const start = Date.parse('2026-01-02T03:00:00.000Z');

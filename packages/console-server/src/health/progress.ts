@@ -84,7 +84,7 @@ export function laggardsIn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>):
 
 /**
  * Reports the laggards, except for nodes that have just started and may still catch up, and nodes that say themselves
- * that they are not ready, which health.ts reports.
+ * that they are not ready, which reason-findings.ts reports.
  */
 export function progressFindings(model: ClusterModel): readonly Traced[] {
   const unreported = laggardsIn(model).filter(
