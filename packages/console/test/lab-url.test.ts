@@ -97,3 +97,35 @@ test('the page opens a run that it has saved, and says if the file gives another
   expect(await open(text.replace('"seed": 1', '"seed": 2'))).toEqual(['', expect.stringContaining('differs')]);
   expect((await open(text.replace('gms1-calm', 'mine')))[0]).toContain('Try: grp lab replay run.json');
 });
+
+test('a link to a comparison stays in the address bar until both runs are shown', async () => {
+  const sender = await openTab('#/lab/gms2-crash?level=gms2&t=0');
+  sender.compare();
+  sender.ask({ level: 'gms3' }, 0);
+  const { hash } = (await settled(sender)).url();
+  const tab = await openTab('#/lab');
+  page.location.hash = hash;
+  tab.open(parseRoute(hash));
+  expect(tab.url().hash).toBe(hash);
+  await settled(tab);
+  expect([tab.shown.value?.request.level, tab.beside.value?.request.level]).toEqual(['gms3', 'gms2']);
+});
+
+test('the page says that recordings are late or missing, and keeps their link', async () => {
+  const response = Promise.withResolvers<readonly object[]>();
+  const recorded = vi.fn<() => typeof response.promise>().mockReturnValueOnce(response.promise).mockResolvedValue([]);
+  const tab = await openTab('#/lab', recorded);
+  page.location.hash = '#/lab?from=1000&to=2000';
+  tab.open(parseRoute(page.location.hash));
+  await vi.advanceTimersByTimeAsync(5_000);
+  expect([tab.place.value, tab.problem.value]).toEqual(['run', expect.stringContaining('still waits')]);
+
+  tab.askNodesAgain();
+  await settled(tab);
+  response.reject(new Error('too late'));
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect([tab.problem.value, tab.url().hash]).toEqual([
+    'No node has a recording of this time.',
+    '#/lab?from=1000&to=2000',
+  ]);
+});

@@ -34,6 +34,7 @@ export interface Tab {
   reveal(guess: number | undefined): void;
   move(direction: 1 | -1): void;
   compare(): void;
+  askNodesAgain(): void;
   open(route: Route): void;
   shrink(checker: string): Promise<void>;
   openFiles(files: readonly File[]): Promise<void>;
@@ -41,7 +42,7 @@ export interface Tab {
 }
 
 /** Opens a tab. Only the last one can write its URL. The caller must use fake timers, and unstub the globals. */
-export async function openTab(hash: string): Promise<Tab> {
+export async function openTab(hash: string, recorded?: () => Promise<readonly object[]>): Promise<Tab> {
   const location = {
     hash,
     get href(): string {
@@ -55,7 +56,7 @@ export async function openTab(hash: string): Promise<Tab> {
   const { LabStore } = (await import(file)) as { readonly LabStore: new (parts: object) => Tab };
   const simulator = (asked: Extract<WorkerRequest, { readonly type: 'run' | 'shrink' }>) =>
     asked.type === 'run' ? simulate(catalogue, asked.request, () => 0) : shrink(asked.request, asked.checker);
-  return settled(new LabStore({ route: parseRoute(hash), catalogue, simulator }));
+  return settled(new LabStore({ route: parseRoute(hash), catalogue, simulator, recorded }));
 }
 
 /** Waits until the tab has finished its simulation. */
