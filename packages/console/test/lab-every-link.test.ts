@@ -30,7 +30,7 @@ test.each(everyRun)(
 
     tab.compare();
     const offer = buttonsAt(shown, shown.diagram.lanes[1] as string, shown.until / 3)[0];
-    tab.ask({ ...(offer && { plan: offer.plan }), seed: 4_294_967_295 }, offer?.at);
+    tab.rerun({ ...(offer && { plan: offer.plan }), seed: 4_294_967_295 }, offer?.at);
     await settled(tab);
     tab.hidden.value = new Set();
     tab.showsCone.value = true;

@@ -16,10 +16,10 @@ afterEach(() => {
 
 test('the URL follows the run, but does not replace a link that the reader has just followed', async () => {
   const tab = await openTab('#/lab/gms2-crash');
-  tab.ask({ seed: 2 });
+  tab.rerun({ seed: 2 });
   await vi.advanceTimersByTimeAsync(1_000);
   expect(page.location.hash).toContain('seed=2');
-  tab.ask({ seed: 3 });
+  tab.rerun({ seed: 3 });
   page.location.hash = '#/lab/raft'; // the browser tells the page a moment later
   await vi.advanceTimersByTimeAsync(1_000);
   expect(page.location.hash).toBe('#/lab/raft');
@@ -56,7 +56,7 @@ test('a step ends on an event that is not hidden', async () => {
 
 test('a run that fails leaves no older run on screen', async () => {
   const tab = await openTab('#/lab/gms1-calm?t=0');
-  tab.ask({ level: 'gms9' }, 0);
+  tab.rerun({ level: 'gms9' }, 0);
   await settled(tab);
   expect([tab.shown.value, tab.problem.value]).toEqual([undefined, 'no such level: gms9']);
 });
@@ -77,9 +77,9 @@ test('a plan takes at most 1,000 steps, which is what a link can have', async ()
   const tab = await openTab('#/lab/gms1-calm?t=0');
   const steps = Array.from({ length: 1_001 }, () => ({ type: 'heal', at: 5 }) as const);
   const plan = { founders: 2, settleMs: 10, delayMs: [1, 2], steps } as const;
-  tab.ask({ plan }, 0);
+  tab.rerun({ plan }, 0);
   expect([tab.isChanged.value, tab.problem.value]).toEqual([false, expect.stringContaining('at most 1000')]);
-  tab.ask({ plan: { ...plan, steps: steps.slice(1) } }, 0);
+  tab.rerun({ plan: { ...plan, steps: steps.slice(1) } }, 0);
   expect((await share(await settled(tab))).isChanged.value).toBe(true);
 });
 
@@ -89,7 +89,7 @@ test('the page opens a run that it has saved, and says if the file gives another
   const open = async (text: string): Promise<readonly string[]> => {
     await tab.openFiles([new File([text], 'run.json')]);
     await settled(tab);
-    return [tab.problem.value, tab.said.value];
+    return [tab.problem.value, tab.statusText.value];
   };
   const text = savedRunText(saved);
   expect(await open(text)).toEqual(['', '']);
@@ -101,7 +101,7 @@ test('the page opens a run that it has saved, and says if the file gives another
 test('a link to a comparison stays in the address bar until both runs are shown', async () => {
   const sender = await openTab('#/lab/gms2-crash?level=gms2&t=0');
   sender.compare();
-  sender.ask({ level: 'gms3' }, 0);
+  sender.rerun({ level: 'gms3' }, 0);
   const { hash } = (await settled(sender)).url();
   const tab = await openTab('#/lab');
   page.location.hash = hash;

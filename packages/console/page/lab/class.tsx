@@ -191,7 +191,7 @@ function OwnAnswers({ store }: PageProps): JSX.Element {
   const copy = async (): Promise<void> => {
     const hash = formatRoute({ page: 'lab', scenario: 'answers', sheet: await packSheet(sheet.value) });
     const url = new URL(hash, location.href).href;
-    store.said.value = (await copyText(url))
+    store.statusText.value = (await copyText(url))
       ? 'The link is copied. Send it to your teacher.'
       : `Copy this link: ${url}`;
   };
@@ -219,7 +219,7 @@ function OwnAnswers({ store }: PageProps): JSX.Element {
         <button onClick={save}>Save as a file</button>
         <BeginAgain count={answers.length} onErase={() => (sheet.value = { student, answers: [] })} />
         <span role="status" class="faint words">
-          {store.said.value}
+          {store.statusText.value}
         </span>
       </div>
       <AnswerList

@@ -209,11 +209,11 @@ function RunStage({
 
 /**
  * The two columns of panels below the diagram. A panel is left out if it doesn't apply. For example, a recording has no
- * guarantees to check and no plan to edit. `store.recording` is the title of the recording, and is empty for a
- * simulation. A lesson of the kind `group` is about a multicast group, whose members `WallPanel` shows.
+ * guarantees to check and no plan to edit. A lesson of the kind `group` is about a multicast group, whose members
+ * `WallPanel` shows.
  */
 function DetailPanels({ store, shown }: Omit<ShownProps, 'theme'>): JSX.Element {
-  const isSimulated = store.recording.value === '';
+  const isSimulated = store.isSimulated.value;
   const { checkers, violations } = shown.result;
   return (
     <>

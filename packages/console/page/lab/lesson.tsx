@@ -5,7 +5,7 @@
 // - `CoursePanel` is for a step of the guided Raft course (../../src/lab/course.ts).
 //
 // A "run" is one finished simulation (`store.shown`), through which the user moves a time cursor (`store.at`). Its
-// settings are in `store.request`, and `store.ask` changes them and simulates again. One setting is the "level", the
+// settings are in `store.request`, and `store.rerun` changes them and simulates again. One setting is the "level", the
 // variant of the protocol. Each guarantee, such as total order, has a "checker" that reports the run's violations.
 //
 // Both panels have two phases. While `store.isAsking` is set, the cursor can't move past the point of the question, and
@@ -27,7 +27,7 @@ import type { LabStore } from './store.ts';
 export function Lesson({ store }: { readonly store: LabStore }): JSX.Element {
   const lesson = store.lesson.value;
   // The title of the recording, or an empty string for a simulated run.
-  const recording = store.recording.value;
+  const recording = store.recordingTitle.value ?? '';
   // `place` is a text that names the chapter, and the lesson's number in it.
   const { title, place } = positionOf(lesson.name);
   const isPlayground = recording === '' && store.isPlayground.value;
@@ -100,7 +100,7 @@ function Settings({ store }: { readonly store: LabStore }): JSX.Element {
                 name="level"
                 value={one}
                 checked={one === level}
-                onChange={() => store.ask({ level: one }, kind === 'group' ? store.at.value : undefined)}
+                onChange={() => store.rerun({ level: one }, kind === 'group' ? store.at.value : undefined)}
               />
               <span>{one}</span>
             </label>
@@ -116,13 +116,13 @@ function Settings({ store }: { readonly store: LabStore }): JSX.Element {
           max={seedMax}
           value={seed}
           onChange={({ currentTarget }) => {
-            if (isSeed(currentTarget.valueAsNumber)) return store.ask({ seed: currentTarget.valueAsNumber });
+            if (isSeed(currentTarget.valueAsNumber)) return store.rerun({ seed: currentTarget.valueAsNumber });
             currentTarget.value = String(seed);
             store.problem.value = `A seed is a whole number from 0 to ${seedMax}. The run still has the seed ${seed}.`;
           }}
         />
       </label>
-      <button onClick={() => store.ask({ seed: seed === seedMax ? 0 : seed + 1 })}>Next seed</button>
+      <button onClick={() => store.rerun({ seed: seed === seedMax ? 0 : seed + 1 })}>Next seed</button>
       <label class="file">
         <span class="button">Open recordings</span>
         <input
@@ -163,7 +163,7 @@ function Answer({ store }: { readonly store: LabStore }): JSX.Element {
         Add this run to my answers
       </button>
       <span role="status" class="faint">
-        {store.said.value}
+        {store.statusText.value}
       </span>
     </div>
   );

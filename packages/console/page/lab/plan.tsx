@@ -1,7 +1,7 @@
 // The panel in which the user edits the "plan" of a run: the script of timed steps, such as multicasts, crashes and cut
 // links, that the simulator executes.
 //
-// Each edit passes a new plan to `store.ask`, which simulates the whole run again. The simulator is deterministic, so
+// Each edit passes a new plan to `store.rerun`, which repeats the whole run. The simulator is deterministic, so
 // adding a fault at the time cursor leaves everything before the cursor as it was. To the user, it looks as if the
 // fault had been injected into a running system. ../../src/lab/offers.ts decides which faults are offered.
 //
@@ -43,7 +43,7 @@ export function PlanPanel({ store, shown }: PanelProps): JSX.Element | null {
   const state = stateAt(run, node, at);
   const buttons = (offers: readonly Offer[]): JSX.Element[] =>
     offers.map((offer) => (
-      <button key={offer.name} onClick={() => store.ask({ plan: offer.plan }, offer.at)}>
+      <button key={offer.name} onClick={() => store.rerun({ plan: offer.plan }, offer.at)}>
         {offer.name}
       </button>
     ));
@@ -117,7 +117,7 @@ function Steps({ store, plan }: { readonly store: LabStore; readonly plan: Plan 
   const at = store.at.value;
   const lines = planLines(plan);
   const leaveOut = (index: number): void =>
-    store.ask({ plan: { ...plan, steps: lines.toSpliced(index, 1).flatMap(({ steps }) => steps) } }, at);
+    store.rerun({ plan: { ...plan, steps: lines.toSpliced(index, 1).flatMap(({ steps }) => steps) } }, at);
   return (
     <ol class="steps">
       {lines.map((line, index) => (
@@ -147,7 +147,7 @@ function QuorumSizes({ store, plan }: { readonly store: LabStore; readonly plan:
     const founders = change.n ?? n;
     const size = { ...quorum, ...change };
     const clamp = (one: number): number => Math.min(founders, Math.max(1, one));
-    store.ask({ plan: { ...plan, founders, quorum: { w: clamp(size.w), r: clamp(size.r) } } });
+    store.rerun({ plan: { ...plan, founders, quorum: { w: clamp(size.w), r: clamp(size.r) } } });
   };
   const field = (label: string, value: number, max: number, onChange: (value: number) => void): JSX.Element => (
     <label>
@@ -202,7 +202,7 @@ function Choice({ label, value, lanes, onChange }: ChoiceProps): JSX.Element {
 
 /** Restores the plan with which the lesson, the playground or the step of the course began. */
 export function UndoButton({ store }: { readonly store: LabStore }): JSX.Element {
-  const undo = (): void => store.ask(defined({ plan: store.originalPlan.value }), store.at.value);
+  const undo = (): void => store.rerun(defined({ plan: store.originalPlan.value }), store.at.value);
   return <button onClick={undo}>Undo all changes</button>;
 }
 

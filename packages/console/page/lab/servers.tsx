@@ -53,7 +53,7 @@ export function ServersPanel({ store, shown }: PanelProps): JSX.Element {
     if (offer === undefined) return;
     // `ask` pauses the playback, so restore it afterwards.
     const isPlaying = store.isPlaying.value;
-    store.ask({ plan: offer.plan }, offer.at);
+    store.rerun({ plan: offer.plan }, offer.at);
     store.isPlaying.value = isPlaying;
   };
   return (

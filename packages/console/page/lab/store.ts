@@ -12,8 +12,8 @@
 // Raft cluster whose plan starts out empty.
 //
 // The request and the cursor are mirrored in the URL's fragment, so that a link reproduces what the user sees. `open`
-// applies a parsed URL (a "route") to the store, and `#writeUrl` does the reverse. One person's answers form a "sheet",
-// and sheets are kept in localStorage.
+// applies a parsed URL (a "route") to the store, and url-mirror.ts does the reverse. One person's answers form a
+// "sheet", and sheets are kept in localStorage.
 import { causeText, defined } from '@grp/core/internal';
 import { parsePlan, type Plan } from '@grp/lab/internal';
 import { batch, computed, effect, signal, type Signal } from '@preact/signals';
@@ -47,17 +47,24 @@ import {
 } from '../../src/lab/sheet.ts';
 import { fitted, type Viewport } from '../../src/lab/viewport.ts';
 import { clockText } from '../../src/words.ts';
-import { formatRoute, parseRoute, type LabRoute } from '../../src/route.ts';
+import type { LabRoute } from '../../src/route.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
 import { mayPlayUnasked, play } from './play.ts';
 import type { Simulator } from './simulator.ts';
 import { storedSignal } from './stored-signal.ts';
+import { UrlMirror } from './url-mirror.ts';
 
 /** The names and contents of recording files. */
 type Texts = readonly { readonly name: string; readonly text: string }[];
 
-/** Fetches what the nodes of a live cluster recorded in a time range, given in Unix ms. */
-export type Recorded = (stretch: { readonly from: number; readonly to: number }) => Promise<Texts>;
+/** A range of wall-clock time, in Unix ms. */
+interface TimeRange {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Fetches what the nodes of a live cluster recorded in a time range. */
+export type Recorded = (range: TimeRange) => Promise<Texts>;
 
 export interface LabParts {
   readonly route: LabRoute;
@@ -68,10 +75,20 @@ export interface LabParts {
   readonly recorded?: Recorded | undefined;
 }
 
+/** The parts of a route that say how a run is shown, rather than which run it is. */
+type Presentation = Pick<LabRoute, 'at' | 'isAsking' | 'hidden' | 'causes'>;
+
+/** While a question is open, the rest of the run is hidden. `guess` is the index of the option that the user chose. */
+type Question = { readonly phase: 'open' } | { readonly phase: 'closed'; readonly guess?: number | undefined };
+
+/** What a route leads to. */
+type Destination =
+  | { readonly type: 'run' | 'lessons' | 'answers' }
+  | { readonly type: 'recordings'; readonly range: TimeRange }
+  | { readonly type: 'damaged'; readonly damage: string };
+
 /** After this long, the page reports that the recordings are late. It keeps waiting, because they can be large. */
 const lateMs = 5_000;
-/** The URL is updated at most this often. The cursor moves in every frame, and browsers limit the changes of a URL. */
-const urlEveryMs = 350;
 
 // The keys in localStorage.
 const asksKey = 'grp-ask-first';
@@ -87,11 +104,12 @@ export class LabStore {
   readonly sheet = storedSignal(sheetKey, (text) => parseSheet(text) ?? emptySheet, sheetText);
   /** The answer sheets of students, which a teacher has opened in this browser. */
   readonly class = storedSignal(classKey, parseClass, classText);
-  /** A status message that reports the result of the last action on the answers, such as copying their link. */
-  readonly said = signal('');
+  /** Reports the result of the last action on the answers, such as copying their link. */
+  readonly statusText = signal('');
   readonly lesson = computed(() => lessonOf(this.catalogue, this.request.value.scenario));
-  /** The title of the recording that is shown, or an empty string for a simulated run. */
-  readonly recording = signal('');
+  /** The title of the recording that is shown, or undefined for a simulated run. */
+  readonly recordingTitle = signal<string | undefined>(undefined);
+  readonly isSimulated = computed(() => this.recordingTitle.value === undefined);
   readonly request: Signal<LabRequest>;
   /** The run on screen. It can lag behind `request` while the simulator is working. */
   readonly shown = signal<Shown | undefined>(undefined);
@@ -120,10 +138,10 @@ export class LabStore {
   readonly beside = signal<Shown | undefined>(undefined);
   /** The index of the open step of the course, or undefined outside the course. */
   readonly step = signal<number | undefined>(undefined);
-  /** Whether a question is open. The rest of the run is hidden until the user answers or skips it. */
-  readonly isAsking = signal(false);
-  /** The index of the option that the user has chosen. */
-  readonly guessed = signal<number | undefined>(undefined);
+  readonly #question = signal<Question>({ phase: 'closed' });
+  readonly isAsking = computed(() => this.#question.value.phase === 'open');
+  /** The index of the option that the user has chosen, unless the question is open or was skipped. */
+  readonly guessed = computed(() => (this.#question.value.phase === 'closed' ? this.#question.value.guess : undefined));
   /** Whether lessons begin with their question. Steps of the course ignore this preference. */
   readonly asksFirst = signal(remembered(asksKey) !== 'no');
   /** Whether the diagram shows the possible causes and effects of the selected instant. */
@@ -150,22 +168,15 @@ export class LabStore {
   );
   readonly #simulator: Simulator;
   readonly #recorded: Recorded | undefined;
-  /** The time range of the recordings that were requested from the nodes. While it is set, the URL is left alone. */
-  #recordedRange: Parameters<Recorded>[0] | undefined;
-  /** Incremented by each call of `show`, so that the results of superseded calls can be ignored. */
+  readonly #urlMirror: UrlMirror;
+  /** The time range of the recordings that were requested from the nodes, until the user opens something else. */
+  #recordedRange: TimeRange | undefined;
+  /** Identifies the run that the page is showing or waiting for, so that the results of earlier ones can be ignored. */
   #lastRunId = 0;
   /** The lesson whose default speed and hidden messages were last applied. */
   #defaultsAppliedFor = '';
-  /** How to present the requested run when it arrives. A missing field selects the default. */
-  #wanted: Presentation = {};
-  /** The route that this store last opened or wrote, as JSON. */
-  #route = '';
-  #urlTimer: ReturnType<typeof setTimeout> | undefined;
-  /**
-   * The URL fragment that this store last read or wrote. If the page has a different one, the user has just followed a
-   * link that `open` has not seen yet, and `#writeUrl` must not overwrite it.
-   */
-  #hash = location.hash;
+  /** What has requested the last run, and how to present it when it arrives. A missing field selects the default. */
+  #wanted: Presentation & { readonly by: 'link' | 'change' } = { by: 'change' };
 
   constructor({ route, catalogue, simulator, recorded }: LabParts) {
     this.catalogue = catalogue;
@@ -174,15 +185,38 @@ export class LabStore {
     this.request = signal(requestOf(catalogue, route));
 
     effect(() => (this.isPlaying.value ? this.#play() : undefined));
-    effect(() => {
-      this.#routeOfRun(); // Subscribes to everything that the URL holds.
-      if (this.#urlTimer !== undefined) return;
-      this.#urlTimer = setTimeout(() => {
-        this.#urlTimer = undefined;
-        this.#writeUrl();
-      }, urlEveryMs);
-    });
+    this.#urlMirror = new UrlMirror({ route: () => this.#routeOfRun(), isShareable: () => this.#isShareable() });
     this.open(route);
+  }
+
+  /** Shows what a URL names. The page calls this when its URL changes. */
+  open(route: LabRoute): void {
+    if (this.#urlMirror.adopt(route) === 'unchanged') return;
+    this.statusText.value = '';
+    this.isPlaying.value = false;
+
+    const destination = destinationOf(this.catalogue, route);
+    switch (destination.type) {
+      case 'run':
+        return void this.#openRun(route);
+      case 'recordings':
+        this.place.value = 'run';
+        return void this.#openRecorded(destination.range);
+      case 'lessons':
+      case 'answers':
+        this.#leaveRun(destination.type);
+        return void this.#openSheet(route.sheet);
+      case 'damaged':
+        this.#leaveRun('damaged');
+        this.problem.value = `This link cannot be opened: ${destination.damage}.`;
+    }
+  }
+
+  /** Goes to a page without a run. A run that is still being simulated must not replace that page's `problem`. */
+  #leaveRun(place: 'lessons' | 'answers' | 'damaged'): void {
+    this.#lastRunId++;
+    this.#recordedRange = undefined;
+    this.place.value = place;
   }
 
   /** Adds the answer sheet that is packed into a student's link to `class`. */
@@ -192,35 +226,10 @@ export class LabStore {
     this.problem.value = packed !== undefined && sheet === undefined ? 'This link has no answers in it.' : '';
   }
 
-  /** Shows what a URL names. The page calls this when its URL changes. */
-  open(route: LabRoute): void {
-    this.#hash = location.hash;
-    if (JSON.stringify(route) === this.#route) return;
-    this.#route = JSON.stringify(route);
-    this.said.value = '';
-    this.isPlaying.value = false;
-
-    const { scenario, recorded } = route;
-    const isRun = recorded === undefined && scenario !== '' && scenario !== 'answers';
-    const damage = route.damage ?? (isRun ? damageOf(this.catalogue, route) : undefined);
-    if (damage === undefined && isRun) return void this.#openRun(route);
-    if (damage === undefined && recorded !== undefined) {
-      this.place.value = 'run';
-      return void this.#openRecorded(recorded);
-    }
-
-    // The other pages have no run. One that is still being simulated must not replace their `problem`.
-    this.#lastRunId++;
-    this.#recordedRange = undefined;
-    this.place.value = damage === undefined ? (scenario === '' ? 'lessons' : 'answers') : 'damaged';
-    if (damage === undefined) void this.#openSheet(route.sheet);
-    else this.problem.value = `This link cannot be opened: ${damage}.`;
-  }
-
   /** Simulates the run that a route names, and then the run to compare it with, if there is one. */
   async #openRun(route: LabRoute): Promise<void> {
     this.#recordedRange = undefined;
-    this.#wanted = route;
+    this.#wanted = { ...route, by: 'link' };
     // A link to a moment shows what its sender saw, so it resets what the reader has hidden or highlighted.
     if (route.at !== undefined) {
       this.#defaultsAppliedFor = '';
@@ -231,29 +240,29 @@ export class LabStore {
       this.step.value = stepOfName(route.scenario);
       this.request.value = requestOf(this.catalogue, route);
       // Immediately clear the run of another lesson. Otherwise the page would show it with the new lesson's answer.
-      if (before !== this.#subject.value || this.recording.value !== '') this.shown.value = undefined;
-      this.beside.value = this.guessed.value = undefined;
-      this.recording.value = this.problem.value = '';
-      this.isAsking.value = this.step.value !== undefined && route.at === undefined;
+      if (before !== this.#subject.value || !this.isSimulated.value) this.shown.value = undefined;
+      this.beside.value = this.recordingTitle.value = undefined;
+      this.problem.value = '';
+      this.#question.value = { phase: this.step.value !== undefined && route.at === undefined ? 'open' : 'closed' };
       this.place.value = 'run';
     });
     const request = this.request.value;
     const beside = parseBeside(this.catalogue, request.scenario, route.beside);
     if (beside === undefined) return this.#run();
     // Show both runs together, so that the URL is never written without the second one.
-    const runId = this.#lastRunId + 1;
     const both = Promise.all([this.#simulator({ type: 'run', request }), this.simulate(beside)]);
+    const runId = this.#beginRun();
     const run = both.then(([result, other]) => {
       if (runId === this.#lastRunId) this.beside.value = other;
       return result;
     });
-    return this.show(run, '');
+    return this.#showWhenReady(runId, run);
   }
 
   /** Toggles the comparison: keeps the current run as `beside`, or drops the run that was kept. */
   compare(): void {
     const shown = this.shown.value;
-    this.beside.value = this.beside.value === undefined && this.recording.value === '' ? shown : undefined;
+    this.beside.value = this.beside.value === undefined && this.isSimulated.value ? shown : undefined;
   }
 
   /**
@@ -275,8 +284,7 @@ export class LabStore {
       });
     }
     batch(() => {
-      this.guessed.value = guess;
-      this.isAsking.value = false;
+      this.#question.value = { phase: 'closed', guess };
       // The course plays the rest of the run, unless the user prefers reduced motion. A lesson jumps to the outcome.
       this.isPlaying.value = this.step.value !== undefined && mayPlayUnasked();
       this.at.value = this.isPlaying.value ? this.#askedAt.value : this.#answerAt();
@@ -288,14 +296,14 @@ export class LabStore {
    * because its updates are throttled.
    */
   url(): URL {
-    this.#writeUrl();
+    this.#urlMirror.write();
     return new URL(location.href);
   }
 
   /** Attaches a link to the current run to the user's answer to the current question. */
   addRunToAnswer(): void {
     this.sheet.value = withAnswer(this.sheet.value, { question: this.#subject.value, run: this.url().hash });
-    this.said.value = 'Added to your answers.';
+    this.statusText.value = 'Added to your answers.';
   }
 
   /**
@@ -318,14 +326,14 @@ export class LabStore {
    * Changes parts of the request, pauses the playback, and simulates the new run. If `at` is given, the cursor is put
    * there, and the lesson doesn't ask its question again.
    */
-  ask(change: Partial<Omit<LabRequest, 'scenario'>>, at?: number): void {
+  rerun(change: Partial<Omit<LabRequest, 'scenario'>>, at?: number): void {
     const refusal = change.plan === undefined ? undefined : parsePlan(change.plan);
     if (typeof refusal === 'string') {
       this.problem.value = `The plan cannot take this change: ${refusal}. Leave out some steps first.`;
       return;
     }
     this.#recordedRange = undefined;
-    this.#wanted = defined({ at });
+    this.#wanted = { ...defined({ at }), by: 'change' };
     this.isPlaying.value = false;
     const { plan, ...rest } = { ...this.request.value, ...change };
     // In the lesson about quorums, each level has its own quorum sizes. Drop any sizes that the user has set, because
@@ -373,7 +381,7 @@ export class LabStore {
     if (runId !== this.#lastRunId) return;
     this.isBusy.value = false;
     if (typeof result === 'string') this.problem.value = result;
-    else this.ask({ plan: result }, this.step.value === undefined ? undefined : this.at.value);
+    else this.rerun({ plan: result }, this.step.value === undefined ? undefined : this.at.value);
   }
 
   /** Shows the files that the user has chosen, which are a saved run or the recordings of nodes. */
@@ -392,40 +400,39 @@ export class LabStore {
 
   async #openSavedRun({ route, traceHash }: NonNullable<ReturnType<typeof parseSavedRun>>): Promise<void> {
     const { result, until } = await this.simulate(requestOf(this.catalogue, route));
-    location.hash = formatRoute({ ...route, at: until });
-    // Open it even if the URL was the same, because the page may be showing the recordings of nodes.
-    this.#route = '';
-    this.open(parseRoute(location.hash) as LabRoute);
+    // Open it even if the URL stays the same, because the page may be showing the recordings of nodes.
+    this.open(this.#urlMirror.navigate({ ...route, at: until }));
     if (traceHash !== undefined && traceHash !== result.traceHash) {
-      this.said.value = 'This run differs from the saved one. The file was edited, or another release of grp wrote it.';
+      this.statusText.value =
+        'This run differs from the saved one. The file was edited, or another release of grp wrote it.';
     }
   }
 
   /** Fetches and shows what the nodes recorded in a time range, unless that range is already open. */
-  async #openRecorded(stretch: Parameters<Recorded>[0]): Promise<void> {
-    const { from, to } = stretch;
+  async #openRecorded(range: TimeRange): Promise<void> {
+    const { from, to } = range;
     if (this.#recordedRange?.from === from && this.#recordedRange.to === to) return;
-    this.#recordedRange = stretch;
+    this.#recordedRange = range;
     const title = `${clockText(from)} to ${clockText(to)}`;
     batch(() => {
       this.shown.value = this.beside.value = this.step.value = undefined;
       this.isPlaying.value = false;
       this.problem.value = '';
-      this.recording.value = title;
+      this.recordingTitle.value = title;
     });
-    await this.#showTexts(this.#askNodes(stretch), title);
+    await this.#showTexts(this.#askNodes(range), title);
   }
 
   /** Fetches the recordings, and tells the user if that takes longer than `lateMs`. */
-  async #askNodes(stretch: Parameters<Recorded>[0]): Promise<Texts> {
+  async #askNodes(range: TimeRange): Promise<Texts> {
     if (this.#recorded === undefined) throw new Error('No node serves this page, so there is no recording.');
     const timer = setTimeout(() => {
-      if (this.#recordedRange === stretch) {
+      if (this.#recordedRange === range) {
         this.problem.value = 'The node has not sent the recordings yet. The page still waits.';
       }
     }, lateMs);
     try {
-      return await this.#recorded(stretch);
+      return await this.#recorded(range);
     } catch (cause) {
       throw new Error(`The recordings could not be loaded: ${causeText(cause)}`, { cause });
     } finally {
@@ -440,10 +447,10 @@ export class LabStore {
 
   /** Retries fetching the recordings. */
   askNodesAgain(): void {
-    const stretch = this.#recordedRange;
+    const range = this.#recordedRange;
     this.#recordedRange = undefined;
     // Pass a copy, so that the timer of the earlier attempt, which compares by identity, sees that it is superseded.
-    if (stretch !== undefined) void this.#openRecorded({ ...stretch });
+    if (range !== undefined) void this.#openRecorded({ ...range });
   }
 
   /** Has the simulator merge recording files into one run, and shows it. */
@@ -452,46 +459,53 @@ export class LabStore {
       if (files.length === 0) throw new Error('No node has a recording of this time.');
       return this.#simulator({ type: 'recordings', files });
     });
-    await this.show(run, title);
+    await this.showRecording(run, title);
+  }
+
+  /** Shows a recording or an exported trace as soon as it is ready. */
+  showRecording(run: Promise<LabResult>, title: string): Promise<void> {
+    return this.#showWhenReady(this.#beginRun(), run, title);
   }
 
   async #run(): Promise<void> {
-    await this.show(this.#simulator({ type: 'run', request: this.request.value }), '');
+    const run = this.#simulator({ type: 'run', request: this.request.value });
+    await this.#showWhenReady(this.#beginRun(), run);
   }
 
-  /**
-   * Waits for a result and shows it, unless `show` has been called again in the meantime. A failure is reported in
-   * `problem`.
-   * @param recording the title of a recording or an exported trace, or an empty string for a simulated run
-   */
-  async show(run: Promise<LabResult>, recording: string): Promise<void> {
+  /** Supersedes any run that the page is still waiting for, and returns the id of the new one. */
+  #beginRun(): number {
     const runId = ++this.#lastRunId;
     this.isBusy.value = true;
+    return runId;
+  }
+
+  /** Waits for a result and shows it, unless its run is superseded first. A failure is reported in `problem`. */
+  async #showWhenReady(runId: number, run: Promise<LabResult>, recordingTitle?: string): Promise<void> {
     try {
       const result = await run;
       if (runId !== this.#lastRunId) return;
 
       const shown = shownOf(this.request.value, result);
-      batch(() => this.#present(shown, recording));
+      batch(() => this.#present(shown, recordingTitle));
     } catch (cause) {
       if (runId !== this.#lastRunId) return;
       this.problem.value = causeText(cause);
       // The old run does not belong to the new request, so neither does its verdict.
-      if (recording === '') this.shown.value = undefined;
+      if (recordingTitle === undefined) this.shown.value = undefined;
     } finally {
       if (runId === this.#lastRunId) this.isBusy.value = false;
     }
   }
 
   /** Puts a run on screen, as `#wanted` says. */
-  #present(shown: Shown, recording: string): void {
+  #present(shown: Shown, recordingTitle: string | undefined): void {
     const { diagram, until, result } = shown;
-    const { at, hidden, causes } = recording === '' ? this.#wanted : {};
+    const isSimulated = recordingTitle === undefined;
+    const { at, hidden, causes } = isSimulated ? this.#wanted : {};
     this.problem.value = '';
-    this.recording.value = recording;
+    this.recordingTitle.value = recordingTitle;
     this.shown.value = shown;
-    this.isAsking.value = recording === '' && this.#shouldAsk();
-    this.guessed.value = undefined;
+    this.#question.value = { phase: isSimulated && this.#shouldAsk() ? 'open' : 'closed' };
     this.#applyLessonDefaults(shown);
     if (hidden !== undefined) this.hidden.value = new Set(hidden);
     if (causes !== undefined) {
@@ -501,7 +515,7 @@ export class LabStore {
     // `toldAt` is when the diagram starts to give the answer away, so the question has to come before it.
     this.#askedAt.value = course[this.step.value ?? -1]?.askAt ?? askAt(diagram, result.toldAt);
     // By default, the cursor is at the end of the interesting part. The playground starts at 0, ready to be played.
-    const firstAt = recording === '' && this.isPlayground.value ? 0 : until;
+    const firstAt = isSimulated && this.isPlayground.value ? 0 : until;
     this.seek(at ?? (this.isAsking.value ? Infinity : firstAt));
     this.#resetSelection(diagram.lanes);
   }
@@ -574,20 +588,22 @@ export class LabStore {
     });
   }
 
-  /** Mirrors the run in the URL, without adding an entry to the browser's history. */
-  #writeUrl(): void {
-    if (location.hash !== this.#hash || !this.#hash.startsWith('#/lab')) return;
-    // The URL of a run that is on its way is in the address bar already, with the run to compare it with.
-    const isOpening = this.isBusy.value && 'page' in this.#wanted;
-    if (this.place.value !== 'run' || this.recording.value !== '' || isOpening) return;
-    history.replaceState(null, '', formatRoute(this.#routeOfRun()));
-    this.#hash = location.hash;
-    this.#route = JSON.stringify(parseRoute(location.hash));
+  /** Whether `#routeOfRun` describes what the page shows. */
+  #isShareable(): boolean {
+    // The URL of a link that is being opened is in the address bar already, with the run to compare it with.
+    const isOpeningLink = this.isBusy.value && this.#wanted.by === 'link';
+    return this.place.value === 'run' && this.isSimulated.value && !isOpeningLink;
   }
 }
 
-/** The parts of a route that say how a run is shown, rather than which run it is. */
-type Presentation = Pick<LabRoute, 'at' | 'isAsking' | 'hidden' | 'causes'>;
+function destinationOf(catalogue: Catalogue, route: LabRoute): Destination {
+  if (route.damage !== undefined) return { type: 'damaged', damage: route.damage };
+  if (route.recorded !== undefined) return { type: 'recordings', range: route.recorded };
+  if (route.scenario === '') return { type: 'lessons' };
+  if (route.scenario === 'answers') return { type: 'answers' };
+  const damage = damageOf(catalogue, route);
+  return damage === undefined ? { type: 'run' } : { type: 'damaged', damage };
+}
 
 function withoutSizes({ quorum: _sizes, ...plan }: Plan): Plan {
   return plan;

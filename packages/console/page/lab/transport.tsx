@@ -115,8 +115,7 @@ interface OtherViewsProps {
 
 /**
  * Buttons that show causes and effects, compare two runs, and jump to the first violation. The last two are omitted for
- * a recording of real nodes, which cannot be run again and is not checked for violations. `store.recording` is its
- * title, and is empty for a simulated run.
+ * a recording of real nodes, which cannot be run again and is not checked for violations.
  */
 function OtherViews({ store, shown, violationAt }: OtherViewsProps): JSX.Element {
   return (
@@ -128,7 +127,7 @@ function OtherViews({ store, shown, violationAt }: OtherViewsProps): JSX.Element
       >
         Causes of {store.selected.value}
       </button>
-      {store.recording.value === '' && (
+      {store.isSimulated.value && (
         <button
           aria-pressed={store.beside.value !== undefined}
           title="Keeps this run, so that what you change is shown beside it: one fault more, another level, another seed"
@@ -137,7 +136,7 @@ function OtherViews({ store, shown, violationAt }: OtherViewsProps): JSX.Element
           Compare
         </button>
       )}
-      {store.recording.value === '' && (
+      {store.isSimulated.value && (
         <button disabled={violationAt === undefined} onClick={() => goToViolation(store, shown)}>
           First violation
         </button>

@@ -32,7 +32,7 @@ const result: LabResult = {
   tookMs: 0,
 };
 // `LabStore` needs a lesson and a simulator, but this page has neither. It gets a placeholder lesson and a simulator
-// that never replies. The call to `store.show` below supersedes the run that the store requests at startup.
+// that never replies. `store.showRecording` below supersedes the run that the store requests at startup.
 const lesson: Lesson = {
   name: 'trace',
   kind: 'study',
@@ -80,4 +80,4 @@ function TracePage(props: { readonly store: LabStore }): JSX.Element {
 
 const root = document.getElementById('app');
 if (root !== null) render(<TracePage store={store} />, root);
-void store.show(Promise.resolve(result), title);
+void store.showRecording(Promise.resolve(result), title);

@@ -18,7 +18,7 @@ interface Signal<Value> {
 export interface Tab {
   readonly place: Signal<string>;
   readonly problem: Signal<string>;
-  readonly said: Signal<string>;
+  readonly statusText: Signal<string>;
   readonly request: Signal<LabRequest>;
   readonly shown: Signal<Shown | undefined>;
   readonly beside: Signal<Shown | undefined>;
@@ -30,7 +30,7 @@ export interface Tab {
   readonly isAsking: Signal<boolean>;
   readonly isBusy: Signal<boolean>;
   readonly isChanged: Signal<boolean>;
-  ask(change: Partial<LabRequest>, at?: number): void;
+  rerun(change: Partial<LabRequest>, at?: number): void;
   reveal(guess: number | undefined): void;
   move(direction: 1 | -1): void;
   compare(): void;
