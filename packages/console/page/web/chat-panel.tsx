@@ -68,11 +68,11 @@ function Back(): JSX.Element {
 function Results({ chat, searched, ...props }: ChatPanelProps & { readonly searched: string }): JSX.Element {
   useLayoutEffect(() => {
     const shown = new AbortController();
-    void chat.search(searched, shown.signal);
+    void chat.search.start(searched, shown.signal);
     return () => shown.abort();
   }, [searched]);
-  const error = chat.searchError.value;
-  const results = chat.results.value;
+  const error = chat.search.error.value;
+  const results = chat.search.results.value;
   return (
     <section class="room" aria-label="Search results">
       <header>
@@ -115,7 +115,7 @@ function Results({ chat, searched, ...props }: ChatPanelProps & { readonly searc
  */
 function OpenRoom(props: ChatPanelProps & { readonly room: string }): JSX.Element {
   const { chat, files, room, self } = props;
-  const refusal = chat.refusal.value;
+  const refusal = chat.timeline.refusal.value;
   const details = chat.details.value;
   const [showsPeople, setShowsPeople] = useState(false);
   const hasFiles = files !== undefined && details !== undefined;
@@ -207,8 +207,8 @@ const loadMorePx = 300;
  * (`at`) and the newest ones are not loaded yet. Scrolling down then loads the next page.
  */
 function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string }): JSX.Element {
-  const messages = chat.messages.value;
-  const isAtEnd = chat.isAtEnd.value;
+  const messages = chat.timeline.messages.value;
+  const isAtEnd = chat.timeline.isAtEnd.value;
   const waiting = chat.outbox.unsent.filter((one) => isSameRoom(one.room, room));
   const log = useRef<HTMLDivElement>(null);
 
@@ -217,13 +217,13 @@ function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string 
   const shown = useRef({ first: 0, last: 0, top: 0, height: 0 });
   const first = messages[0]?.sequence ?? 0;
   const last = messages.at(-1)?.sequence ?? 0;
-  const isInPast = chat.isInPast.value;
+  const isInPast = chat.timeline.isInPast.value;
   if (isAtEnd || isInPast) shown.current.last = last;
   const newCount = messages.filter(({ sequence, from }) => sequence > shown.current.last && from !== self).length;
 
   // Adjust the scroll position after each render.
   const stickToBottom = (): void => {
-    if (log.current !== null && chat.isAtEnd.peek()) log.current.scrollTop = log.current.scrollHeight;
+    if (log.current !== null && chat.timeline.isAtEnd.peek()) log.current.scrollTop = log.current.scrollHeight;
   };
   useLayoutEffect(() => {
     const { current: element } = log;
@@ -248,10 +248,10 @@ function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string 
     const pxBelow = scrollHeight - scrollTop - clientHeight;
     // Only an upward scroll clears `isAtEnd`. The distance to the bottom is not enough, because messages may have
     // arrived between our own scroll to the bottom and this event.
-    if (isInPast && !isUp && pxBelow < loadMorePx) void chat.later();
-    else if (!isInPast && pxBelow < atEndPx) chat.isAtEnd.value = true;
-    else if (isUp) chat.isAtEnd.value = false;
-    if (isUp && scrollTop < loadMorePx) void chat.earlier();
+    if (isInPast && !isUp && pxBelow < loadMorePx) void chat.timeline.later();
+    else if (!isInPast && pxBelow < atEndPx) chat.timeline.isAtEnd.value = true;
+    else if (isUp) chat.timeline.isAtEnd.value = false;
+    if (isUp && scrollTop < loadMorePx) void chat.timeline.earlier();
   };
 
   // The servers have discarded the messages up to `forgotten`, so the button for earlier messages stops there.
@@ -267,7 +267,7 @@ function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string 
         onKeyDown={moveInLog}
       >
         {sequenceBefore(messages[0]) > (chat.listed?.forgotten ?? 0) && (
-          <button class="earlier" onClick={() => void chat.earlier()}>
+          <button class="earlier" onClick={() => void chat.timeline.earlier()}>
             Show earlier messages
           </button>
         )}
@@ -300,7 +300,7 @@ function useResize(element: RefObject<HTMLElement | null>, onResize: () => void)
 /** A button that jumps to the newest message. `newer` counts the messages from others since the user scrolled up. */
 function ToEnd({ chat, newer }: { readonly chat: ChatStore; readonly newer: number }): JSX.Element {
   return (
-    <button class="to-end" onClick={() => chat.toEnd()}>
+    <button class="to-end" onClick={() => chat.timeline.toEnd()}>
       {newer === 0 ? 'To the newest message' : `${newer} new ${newer === 1 ? 'message' : 'messages'}`} ↓
     </button>
   );
@@ -313,7 +313,7 @@ function moveInLog(event: KeyboardEvent): void {
 
 /** The placeholder for an empty list of messages. If the room does not exist, it offers to create it. */
 function NoMessages({ chat, room }: { readonly chat: ChatStore; readonly room: string }): JSX.Element {
-  if (chat.isLoaded.value && chat.hasRooms.value && chat.listed === undefined && !room.startsWith('@')) {
+  if (chat.timeline.isLoaded.value && chat.hasRooms.value && chat.listed === undefined && !room.startsWith('@')) {
     return (
       <div class="refusal">
         <p>There is no room {room}. Do you want to create it?</p>
@@ -324,5 +324,5 @@ function NoMessages({ chat, room }: { readonly chat: ChatStore; readonly room: s
       </div>
     );
   }
-  return <p class="empty">{chat.isLoaded.value ? 'No messages yet.' : 'Waiting for the messages …'}</p>;
+  return <p class="empty">{chat.timeline.isLoaded.value ? 'No messages yet.' : 'Waiting for the messages …'}</p>;
 }

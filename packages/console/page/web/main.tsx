@@ -47,7 +47,7 @@ const notificationTexts = {
 /** The frame of the page: the header, the banners that report an outage, and the content. */
 function WebApp(): JSX.Element {
   const session = sessions.session.value;
-  const permission = chat.notifier.permission.value;
+  const permission = chat.mentions.notifier.permission.value;
   const showsFiles = place.value.part === 'files';
   const showsTeamFiles = place.value.part === 'files' && place.value.room === undefined;
   return (
@@ -73,7 +73,9 @@ function WebApp(): JSX.Element {
             <p class="row">
               <button onClick={toggle}>{theme.value === 'dark' ? 'Light' : 'Dark'} colours</button>
               {permission === 'default' && (
-                <button onClick={() => void chat.notifier.ask()}>Notify me of mentions and direct messages</button>
+                <button onClick={() => void chat.mentions.notifier.ask()}>
+                  Notify me of mentions and direct messages
+                </button>
               )}
             </p>
             {permission !== 'default' && <p class="faint">{notificationTexts[permission]}</p>}
@@ -157,7 +159,7 @@ receiveInput(pendingInput?.name);
  * can serve the page, because the browser would otherwise show an error of its own.
  */
 async function restart(others: readonly string[]): Promise<void> {
-  chat.notifier.closeAll();
+  chat.mentions.notifier.closeAll();
   files.abandon();
   // Reset the URL, which would reveal the previous user's room or search to the next user.
   if (place.value.part !== 'invitation') history.replaceState(null, '', hashOf({ part: 'chat', room: undefined }));

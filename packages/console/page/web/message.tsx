@@ -39,8 +39,8 @@ export function Waiting({
       ) : (
         <p role="alert">
           {problem === handedOver ? 'Not confirmed' : 'Not sent'}: {problem}{' '}
-          <button onClick={() => chat.sendAgain(one)}>Send again</button>{' '}
-          <button onClick={() => chat.edit(one)}>Edit</button>
+          <button onClick={() => chat.sender.sendAgain(one)}>Send again</button>{' '}
+          <button onClick={() => chat.sender.edit(one)}>Edit</button>
         </p>
       )}
     </article>

@@ -26,7 +26,7 @@ const arrivedMax = 8;
 
 /**
  * Holds the user's drafts, the messages that no server has confirmed yet, and the reports of failed actions.
- * `ChatStore` does the sending.
+ * sender.ts does the sending.
  *
  * The contents are kept in localStorage until the user logs out, so they survive a reload and are shared between tabs.
  * Each account has its own key, so that the next user of the browser does not send them under a different name.

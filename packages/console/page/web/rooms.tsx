@@ -59,7 +59,7 @@ interface ListProps extends Pick<RoomsProps, 'chat' | 'room'> {
  * A list of links to rooms. It has a single tab stop, and the arrow keys move the focus within it.
  *
  * The servers count unread messages only in rooms that the user has joined. For any other room, the badge shows how
- * many messages mention the user (`chat.mentioned`).
+ * many messages mention the user (`chat.mentions.inUnjoinedRooms`).
  */
 function List({ chat, room, label, entries }: ListProps): JSX.Element {
   const [focused, setFocused] = useState<string>();
@@ -67,7 +67,7 @@ function List({ chat, room, label, entries }: ListProps): JSX.Element {
   return (
     <ul aria-label={label} onKeyDown={(event) => moveFocus(event, 'a')} onFocusOut={() => setFocused(undefined)}>
       {entries.map(({ name, unread, invitedOnly = false }) => {
-        const mentions = chat.mentioned.value.filter((message) => message.room === name).length;
+        const mentions = chat.mentions.inUnjoinedRooms.value.filter((message) => message.room === name).length;
         return (
           <li key={name}>
             <a
