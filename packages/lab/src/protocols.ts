@@ -11,7 +11,7 @@ import type { TraceOptions } from '@grp/sim';
 import { chooseLayout, dfsChaosRun, dfsReadsRun, type DfsChaosKind } from './dfs/chaos.ts';
 import type { RunOptions, RunReport } from './engine/run.ts';
 import { gmsFoundingRun } from './gms/founding.ts';
-import { gmsChaosRun, gmsLimitsRun, gmsPathRun, gmsSlowRun } from './gms/run.ts';
+import { gmsChaosRun, gmsLimitsRun, gmsPathRun, gmsSlowRun } from './gms/scenarios.ts';
 import * as ordering from './ordering/scenarios.ts';
 import { raftChaosRun } from './raft/chaos.ts';
 import * as raft from './raft/scenarios.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { dfsChaosKinds, dfsChaosRun } from '../src/dfs/chaos.ts';
-import { gmsChaosKinds, gmsChaosRun } from '../src/gms/run.ts';
+import { gmsChaosKinds, gmsChaosRun } from '../src/gms/scenarios.ts';
 import { simProtocols } from '../src/protocols.ts';
 import { raftChaosKinds, raftChaosRun } from '../src/raft/chaos.ts';
 import { chaosKinds, chaosRun } from '../src/swim/scenarios.ts';

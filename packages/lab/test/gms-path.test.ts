@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { gmsPathRun } from '../src/gms/run.ts';
+import { gmsPathRun } from '../src/gms/scenarios.ts';
 
 test.each([3, 5])('a group of %i settles although one path is broken', { timeout: 60_000 }, (nodeCount) => {
   for (let seed = 1; seed <= 6; seed++) {

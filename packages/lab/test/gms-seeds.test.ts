@@ -2,7 +2,8 @@ import { assertSeeds, runSeeds } from '@grp/sim';
 import { scaled } from '@grp/testkit/long';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { GmsMember } from '../src/gms/cluster.ts';
-import { GmsRun, gmsChaosRun } from '../src/gms/run.ts';
+import { GmsRun } from '../src/gms/run.ts';
+import { gmsChaosRun } from '../src/gms/scenarios.ts';
 import { gms } from './support/protocols.ts';
 
 // Ring 2: whole members over @grp/link and the simulated network, at 10 % loss with duplication and reordering.
@@ -67,7 +68,7 @@ test.each([
 });
 
 test('a group of three can spare no member while its view changes', () => {
-  const run = new GmsRun({ seed: 1, nodeCount: 3, durationMs: 0 });
+  const run = new GmsRun({ seed: 1, nodeCount: 3 });
   run.converge(20_000);
   expect(run.maySpare()).toBe(true);
   run.world.network.partition(['n1'], ['n2'], ['n3']);
@@ -88,7 +89,7 @@ test('a member that returns from a partition does not take the running majority 
 });
 
 test('a run fails if a pair that should recover by a restart of its leaver stays blocked', () => {
-  const run = new GmsRun({ seed: 1, nodeCount: 3, durationMs: 0 });
+  const run = new GmsRun({ seed: 1, nodeCount: 3 });
   const { world } = run;
   run.converge(20_000);
   run.crash('n3');
