@@ -1,5 +1,5 @@
-// Defines the `ClusterModel`, on which the console and `grp top` base their diagnosis (see ../health), and the questions
-// that they ask about a node. cluster-model.ts builds the model, which has one `NodeRow` for each node.
+// Defines the `ClusterModel`, on which the console and `grp top` base their diagnosis (see ../health), and the
+// questions that they ask about a node. cluster-model.ts builds the model, which has one `NodeRow` for each node.
 //
 // One node collects the "documents" of all nodes, which are the JSON responses of their status routes. That node is
 // called "the node that was asked", and its row has `isSelf`.

@@ -100,7 +100,7 @@ export function membersOf(node: Json | undefined): ReadonlyMap<string, Json> {
 /** Parses an ISO time into Unix ms. */
 const timeOf = (value: unknown): number | undefined => Date.parse(text(value)) || undefined;
 
-/** Converts a time of a node's clock. An offset of less than 5 s is ignored, because it may be just the response's delay. */
+/** Converts a time of a node's clock. An offset below 5 s is ignored, because it may be the response's delay. */
 function byOurClock(at: number, aheadMs = 0): number {
   return Math.abs(aheadMs) < 5_000 ? at : at - aheadMs;
 }

@@ -80,31 +80,25 @@ function leaderFinding(model: ClusterModel, group: RaftGroup): Traced | undefine
     about,
   });
 
-  switch (conditionOf(group, judgement, waiting)) {
-    case 'working':
-      return undefined;
-    case 'electing':
-      return { level: 'notice', what: 'A new leader is being elected for', about };
-    case 'leaderless': {
-      // If the asked node may be on the smaller side of a partition, it cannot know how many servers are running.
-      const why = ownViewText(model) === undefined ? `${able} running` : `this side reaches ${able}`;
-      return outage({ why, effect: 'Reads fail, too, except local ones.' });
-    }
-    case 'full':
-      return outage({ why: `${able} can store data` });
-    case 'unreached': {
-      const names = waiting.map(({ name }) => name);
-      return {
-        level: 'trouble',
-        since: earliest(waiting.map(({ since }) => since)),
-        what: `${listText(names)} cannot write to`,
-        nodes: names,
-        why: `${names.length === 1 ? 'it does' : 'they do'} not reach the leader ${leader}`,
-        ...networkAdvice(rows, [leader]),
-        about: [...names, leader],
-      };
-    }
+  const condition = conditionOf(group, judgement, waiting);
+  if (condition === 'working') return undefined;
+  if (condition === 'electing') return { level: 'notice', what: 'A new leader is being elected for', about };
+  if (condition === 'full') return outage({ why: `${able} can store data` });
+  if (condition === 'leaderless') {
+    // If the asked node may be on the smaller side of a partition, it cannot know how many servers are running.
+    const why = ownViewText(model) === undefined ? `${able} running` : `this side reaches ${able}`;
+    return outage({ why, effect: 'Reads fail, too, except local ones.' });
   }
+  const names = waiting.map(({ name }) => name);
+  return {
+    level: 'trouble',
+    since: earliest(waiting.map(({ since }) => since)),
+    what: `${listText(names)} cannot write to`,
+    nodes: names,
+    why: `${names.length === 1 ? 'it does' : 'they do'} not reach the leader ${leader}`,
+    ...networkAdvice(rows, [leader]),
+    about: [...names, leader],
+  };
 }
 
 /**

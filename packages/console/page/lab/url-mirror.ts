@@ -30,7 +30,8 @@ export class UrlMirror {
     this.#mirrored = mirrored;
     effect(() => {
       mirrored.route(); // Subscribes to everything that the URL holds.
-      this.#timer ??= setTimeout(() => {
+      if (this.#timer !== undefined) return;
+      this.#timer = setTimeout(() => {
         this.#timer = undefined;
         this.write();
       }, writeEveryMs);

@@ -168,8 +168,8 @@ function openFirstRoom(): void {
     const [{ value }, session, rooms] = [place, sessions.session.value, chat.rooms.value];
     if (session === null) isAfterLogin = true;
     if (!session || !chat.hasRooms.value) return;
-    // Opening a room joins it. Except after a login, consider only joined rooms, so that the user does not rejoin a room
-    // that they have just left.
+    // Opening a room joins it. Except after a login, consider only joined rooms, so that the user does not rejoin a
+    // room that they have just left.
     const room = firstRoom(isAfterLogin ? rooms : narrow.matches ? [] : rooms.filter(({ joined }) => joined));
     isAfterLogin = false;
     // Check the URL too, because `place` lags behind it until `hashchange` fires.

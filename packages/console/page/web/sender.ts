@@ -62,8 +62,9 @@ export class Sender {
         const { isPassing, message: problem, code } = cause as ApiError;
         if (code === 'CHAT_NOT_LOGGED_IN') break; // it is sent after the next login
         if (isPassing) await pause();
-        else
+        else {
           this.#outbox.unsent = this.#outbox.unsent.map((other) => (other.id === id ? { ...other, problem } : other));
+        }
       }
     }
     this.#isDelivering = false;

@@ -130,8 +130,9 @@ export class Timeline {
   /** While the page shows an older part of the room, loads the next page of messages. */
   async later(): Promise<void> {
     const last = this.messages.value.at(-1)?.sequence ?? 0;
-    if (this.isInPast.value)
+    if (this.isInPast.value) {
       await this.#loadPage(last + 1, pageSize, (room, messages) => this.#addOldPage(room, messages));
+    }
   }
 
   /** Fetches messages of the current room and passes them to `take`. Does nothing while another load is in flight. */

@@ -138,8 +138,9 @@ export function gmsLimitsRun(options: GmsRunOptions): RunReport {
   }
 
   // A lost heartbeat can stretch the silence beyond the timeout, so a lossy network may change the view.
-  if (!isLossy(options) && viewId() !== firstViewId)
+  if (!isLossy(options) && viewId() !== firstViewId) {
     run.violate('accuracy', `A pause changed the view: ${statusesOf(world)}`);
+  }
   run.settle();
   return run.finish();
 }
