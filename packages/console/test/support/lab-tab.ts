@@ -18,7 +18,7 @@ interface Signal<Value> {
 export interface Tab {
   readonly place: Signal<string>;
   readonly problem: Signal<string>;
-  readonly said: Signal<string>;
+  readonly statusText: Signal<string>;
   readonly request: Signal<LabRequest>;
   readonly shown: Signal<Shown | undefined>;
   readonly beside: Signal<Shown | undefined>;
@@ -30,10 +30,11 @@ export interface Tab {
   readonly isAsking: Signal<boolean>;
   readonly isBusy: Signal<boolean>;
   readonly isChanged: Signal<boolean>;
-  ask(change: Partial<LabRequest>, at?: number): void;
+  rerun(change: Partial<LabRequest>, at?: number): void;
   reveal(guess: number | undefined): void;
   move(direction: 1 | -1): void;
   compare(): void;
+  askNodesAgain(): void;
   open(route: Route): void;
   shrink(checker: string): Promise<void>;
   openFiles(files: readonly File[]): Promise<void>;
@@ -41,7 +42,7 @@ export interface Tab {
 }
 
 /** Opens a tab. Only the last one can write its URL. The caller must use fake timers, and unstub the globals. */
-export async function openTab(hash: string): Promise<Tab> {
+export async function openTab(hash: string, recorded?: () => Promise<readonly object[]>): Promise<Tab> {
   const location = {
     hash,
     get href(): string {
@@ -55,7 +56,7 @@ export async function openTab(hash: string): Promise<Tab> {
   const { LabStore } = (await import(file)) as { readonly LabStore: new (parts: object) => Tab };
   const simulator = (asked: Extract<WorkerRequest, { readonly type: 'run' | 'shrink' }>) =>
     asked.type === 'run' ? simulate(catalogue, asked.request, () => 0) : shrink(asked.request, asked.checker);
-  return settled(new LabStore({ route: parseRoute(hash), catalogue, simulator }));
+  return settled(new LabStore({ route: parseRoute(hash), catalogue, simulator, recorded }));
 }
 
 /** Waits until the tab has finished its simulation. */
