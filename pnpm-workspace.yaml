@@ -97,9 +97,7 @@ catalog:
   typescript: 7.0.2
   vitest: 5.1.0
   yaml: 2.9.1
-  '@peculiar/asn1-schema': 3.3.0
-  '@peculiar/asn1-x509': 3.3.0
-  asn1js: 4.1.0
+  '@oslojs/asn1': 1.0.0
   '@preact/signals': 2.11.4
   axe-core: 4.14.1
   playwright-core: 1.65.1

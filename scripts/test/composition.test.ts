@@ -21,10 +21,8 @@ test('a program with a store and jobs installs only these libraries, and nothing
   expect(installed.filter(isOurs).length).toBeLessThanOrEqual(13);
   expect(installed.filter((name) => !isOurs(name)).toSorted()).toEqual([
     '@exodus/bytes',
-    '@peculiar/asn1-schema',
-    '@peculiar/asn1-x509',
-    '@peculiar/utils',
-    'asn1js',
+    '@oslojs/asn1',
+    '@oslojs/binary',
     'croner',
     're2js',
     'yaml',

@@ -14,7 +14,7 @@ import {
   type X509Certificate,
 } from 'node:crypto';
 import { fingerprintOf, serverNameOf } from './fingerprint.ts';
-import { signCertificate, type Party } from './x509.ts';
+import { ids, signCertificate, type Party } from './x509.ts';
 
 /** A certificate chain and its private key, in PEM format, as `node:tls` takes them. */
 export interface Credentials {
@@ -24,8 +24,6 @@ export interface Credentials {
 
 /** The order of the group of P-256. A private key is a number from 1 to this minus 1. */
 const curveOrder = 0xffff_ffff_0000_0000_ffff_ffff_ffff_ffff_bce6_faad_a717_9e84_f3b9_cac2_fc63_2551n;
-/** The extended key usage of a TLS client (RFC 5280, 4.2.1.12). */
-const clientAuth = '1.3.6.1.5.5.7.3.2';
 
 /** The authority of one cluster key. */
 export class Authority {
@@ -65,7 +63,7 @@ export class Authority {
   isOfKeyHolder(certificate: X509Certificate): boolean {
     // Despite its type, `keyUsage` is undefined for a certificate without extended key usages.
     const usages = certificate.keyUsage as readonly string[] | undefined;
-    return usages?.includes(clientAuth) === true && certificate.verify(this.#self.publicKey);
+    return usages?.includes(ids.clientAuth) === true && certificate.verify(this.#self.publicKey);
   }
 
   #issue(name: string, purpose: Parameters<typeof signCertificate>[2]): Credentials {

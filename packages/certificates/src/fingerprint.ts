@@ -1,4 +1,4 @@
-// Identifies an authority without the cluster key. This file doesn't load the library for X.509.
+// Identifies an authority without the cluster key. This file doesn't load the encoder for certificates.
 import { createHash, type KeyObject } from 'node:crypto';
 
 /** Returns the SHA-256 hash of a public key in its DER form (SPKI), as 64 hexadecimal digits. */

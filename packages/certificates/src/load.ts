@@ -1,4 +1,4 @@
-// Loads the library for X.509 only when a process needs an authority, because that takes tens of milliseconds.
+// Loads the encoder for certificates only when a process needs an authority, so that others start faster.
 import { checkValue, is, keySizes, secret } from '@grp/core/internal';
 import type { Authority, Credentials } from './authority.ts';
 import { serverNameOf } from './fingerprint.ts';
@@ -16,7 +16,7 @@ export interface KeyHolderTls extends Credentials {
   readonly servername: string;
 }
 
-/** Loads the library for X.509, and returns a function that derives the authority of a cluster key without waiting. */
+/** Loads the encoder for certificates, and returns a function that derives the authority of a cluster key without waiting. */
 export async function loadDerivation(): Promise<(clusterKey: Uint8Array) => Authority> {
   const { Authority } = await import('./authority.ts');
   return (clusterKey) => new Authority(clusterKey);

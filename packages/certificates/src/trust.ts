@@ -1,6 +1,6 @@
 // Lets a client trust a cluster when it knows only the fingerprint of the cluster's authority, as the users of the chat
 // and the messenger do. A node sends its authority along with its own certificate, so the client picks it out of the
-// chain by its fingerprint. This file doesn't load the library for X.509.
+// chain by its fingerprint. This file doesn't load the encoder for certificates.
 import { X509Certificate } from 'node:crypto';
 import { connect, type DetailedPeerCertificate, type TLSSocket } from 'node:tls';
 import type { Check, HostPort } from '@grp/core';

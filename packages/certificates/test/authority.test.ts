@@ -37,6 +37,16 @@ test('the certificate of a server is for its hosts, and for the name of its auth
   ]);
 });
 
+test('only the authority may sign certificates, and none of further authorities', () => {
+  const hexOf = (pem: string) => new X509Certificate(pem).raw.toString('hex');
+  // The critical extensions basicConstraints and keyUsage, in DER.
+  const ofAuthority = '30120603551d130101ff040830060101ff020100300e0603551d0f0101ff040403020204';
+  const ofOthers = '300c0603551d130101ff04023000300e0603551d0f0101ff040403020780';
+  expect(hexOf(ours.certificate)).toContain(ofAuthority);
+  expect(hexOf(ours.issueClient().cert)).toContain(ofOthers);
+  expect(hexOf(ours.issueServer([]).cert)).toContain(ofOthers);
+});
+
 test('certificates are valid whatever the clock says', () => {
   for (const pem of [ours.certificate, ours.issueServer([]).cert, ours.issueClient().cert]) {
     const { validFrom, validTo } = new X509Certificate(pem);

@@ -19,6 +19,7 @@ export { Advances, Arrival, GrpcReads, graceAfter, stillMoving } from './progres
 export { asPassed } from './edge/guard.ts';
 export { diskFullText } from './system-errors.ts';
 export { isLoopback, parseAddress, tryParseAddress } from './address.ts';
+export { ipBytesOf } from './ip-bytes.ts';
 export { anySignal, groupBy, sharedAbortController, shareSignal, withResolvers, type Resolvers } from './compat.ts';
 export { sleep } from './deadlines.ts';
 export { includesRight, parseTokens, tokenLines, tokenRights } from './edge/access.ts';

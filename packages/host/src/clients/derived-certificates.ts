@@ -43,7 +43,7 @@ export class DerivedCertificates {
     return [...this.#byKey.values()];
   }
 
-  /** Loads the library for X.509, and issues the first certificates. Further calls do nothing. */
+  /** Loads the encoder for certificates, and issues the first certificates. Further calls do nothing. */
   async load(): Promise<void> {
     const derive = await loadDerivation();
     if (this.#derive !== undefined) return;
