@@ -72,3 +72,11 @@ test.each(phases)('a query shared in the phase $phase can be resumed only if it 
   expect(connection.shareQueries()).toEqual([query]);
   expect(connection.resume(query)).toBe(phase === 'ready');
 });
+
+test('a closed connection stays closed if its stream opens before the abort takes effect', () => {
+  const { connection, handlers, reports } = dialWithQuery();
+  connection.close();
+  handlers.onOpen?.();
+  handlers.onClose?.('aborted');
+  expect(reports).toEqual(['not-sent']);
+});

@@ -122,7 +122,7 @@ export class ClientConnection {
       address,
       {
         onOpen: () => {
-          this.#phase = 'greeting';
+          if (this.#phase === 'dialing') this.#phase = 'greeting';
           this.#requests.drained();
           listener.opened();
         },
@@ -167,8 +167,8 @@ export class ClientConnection {
   }
 
   /**
-   * How long the timed query has been waiting, if that is too long. Undefined while a command is pending, because
-   * commands need this server if it is the leader.
+   * How long the query that `health` is timing has been waiting, if that is too long. Undefined while a command is
+   * pending, because commands need this server if it is the leader.
    */
   get slowQueryMs(): Millis | undefined {
     const { overdueQueryMs } = this.health;
