@@ -29,7 +29,9 @@ export async function takeSnapshot(server: SnapshotServer, timeoutMs: Millis, si
   while (raft.status().snapshotIndex < appliedIndex) {
     const { count, cause } = consistency.snapshotFailures;
     const isLate = clock.now() > deadline;
-    if (count - failedBefore >= (isLate ? 1 : 2)) {
+    const failureCount = count - failedBefore;
+    // A single failure is reported only when there is no time left for another attempt.
+    if (failureCount >= 2 || (failureCount === 1 && isLate)) {
       throw raftError('RAFT_SNAPSHOT_FAILED', { context: { id, reason: causeText(cause) }, cause });
     }
     if (isLate) return false;

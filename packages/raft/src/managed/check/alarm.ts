@@ -95,7 +95,7 @@ export class ReplicaAlarm {
     else this.#save();
   }
 
-  /** Ends an alarm about states if the `digests` for the mark at `index` prove that the states are equal again. */
+  /** If `digests` prove that the states are equal after entry `index`, records that and ends an alarm about states. */
   noteEqualStates(index: LogIndex, digests: ReadonlyMap<ServerId, number>, servers: readonly ServerId[]): void {
     const known = this.#difference;
     // To prove equality, every server involved in the known difference must take part, or all servers if there is none.

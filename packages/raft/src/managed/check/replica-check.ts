@@ -8,7 +8,8 @@
 //   server that applies the mark calculates the digest of its whole state at that point, and asks the others for
 //   theirs.
 //
-// A difference raises an alarm (alarm.ts), and may quarantine the servers that disagree with the majority.
+// A difference raises an alarm (alarm.ts). Servers with the same digest form a "side", and a server that disagrees with
+// a majority of the voters is "odd". An odd server quarantines itself, within the limit that `#decideQuarantine` sets.
 import type { Cancel, Clock, Millis } from '@grp/core';
 import { causeText, defined, sleep, checkOptions, waitChecks, digestOfBytes } from '@grp/core/internal';
 import { type WaitOptions } from '../../checks.ts';

@@ -66,7 +66,8 @@ export type Origin = 'founded' | 'agreed' | 'stored' | 'new';
 
 /**
  * A "greeting" is the group id that a server sends when a Raft stream opens. This one matches no group, so that the
- * other servers refuse the stream.
+ * other servers refuse the stream. A server is "isolated" in this way if its group was replaced, or if its directory is
+ * or may be a copy.
  */
 const isolatedGreeting = '=none';
 

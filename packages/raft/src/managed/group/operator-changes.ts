@@ -60,7 +60,7 @@ export function hasHeardMajority(state: GroupState, voters: readonly ServerId[],
 
 /**
  * Returns the servers among `voters` that are not running, if the rest are not a majority, and otherwise an empty list.
- * Call `GroupManager.survey` first, so that the facts are fresh.
+ * Call `GroupRunner.survey` first, so that the facts are fresh.
  *
  * A configuration takes effect before it is committed, so a change that the group cannot commit could not be undone
  * either. Example: the voters are a, b and c, and the host of c is lost. After removing b, every write would need c.

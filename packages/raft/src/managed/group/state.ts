@@ -153,7 +153,7 @@ export interface Peer {
   tookMs?: Millis;
 }
 
-/** An action that `ManagerMachine`, which makes the decisions but does no I/O, asks the `GroupManager` to perform. */
+/** An action that `ManagerMachine`, which makes the decisions but does no I/O, asks the `GroupRunner` to perform. */
 export type GroupEffect =
   /** Read the Raft status and the surroundings, and report them with the input `observed`. */
   | { readonly type: 'observe' }
