@@ -3,7 +3,15 @@
 //
 // They rely on `judgementOf` (services.ts). It returns the `missing` voters of a log, which cannot store an entry now,
 // and its `tolerance`, which is how many more may fail. The tolerance is negative if the majority is already lost.
-import { builtInGroups, groupBy, listText, plural, roleOfGroup, type Weakness } from '@grp/core/internal';
+import {
+  builtInGroups,
+  groupBy,
+  listText,
+  plural,
+  roleOfGroup,
+  type GroupJudgement,
+  type Weakness,
+} from '@grp/core/internal';
 import { nodeIn, type ClusterModel, type NodeRow, type RaftGroup, type Reason } from '../cluster/cluster-state.ts';
 import { logName } from '../cluster/group-reports.ts';
 import { namesOf, networkAdvice, reasonAdvice, startAdvice, type Advice } from './advice.ts';
@@ -18,21 +26,19 @@ type Rows = readonly NodeRow[];
 type LeaderlessNode = Reason & { readonly name: string };
 
 /**
- * Whether a log accepts writes:
- * - `working`: it does, and no node has been waiting for its leader for long.
+ * The condition of a log, which determines whether it accepts writes:
+ * - `working`: it has a leader, and no node has been waiting for that leader for long.
  * - `electing`: it has no leader, but it has the majority that it needs, and no node has been waiting for long.
  * - `leaderless`: it has no leader, and cannot be expected to elect one soon.
  * - `full`: it has lost its majority, at least partly to full disks. It may still have a leader, because such servers
  *   keep responding, but that leader cannot commit.
- * - `unreached`: it does, but not from the nodes that are waiting for its leader.
+ * - `unreached`: it has a leader, but some nodes have been unable to reach that leader for a while.
  */
 type Condition = 'working' | 'electing' | 'leaderless' | 'full' | 'unreached';
 
-type Judgement = ReturnType<typeof judgementOf>;
-
 function conditionOf(
   { leader }: RaftGroup,
-  { missing, tolerance }: Judgement,
+  { missing, tolerance }: GroupJudgement,
   waiting: readonly LeaderlessNode[],
 ): Condition {
   if (tolerance < 0 && missing.some(({ cause }) => cause === 'full')) return 'full';

@@ -51,7 +51,7 @@ export function ServersPanel({ store, shown }: PanelProps): JSX.Element {
     const run = { ...shown, request: store.request.value };
     const [offer] = offersOf(run, [{ kind, name: kind }], { node, peer: '', at });
     if (offer === undefined) return;
-    // `ask` pauses the playback, so restore it afterwards.
+    // `rerun` pauses the playback, so restore it afterwards.
     const isPlaying = store.isPlaying.value;
     store.rerun({ plan: offer.plan }, offer.at);
     store.isPlaying.value = isPlaying;

@@ -175,7 +175,10 @@ export class LabStore {
   #lastRunId = 0;
   /** The lesson whose default speed and hidden messages were last applied. */
   #defaultsAppliedFor = '';
-  /** What has requested the last run, and how to present it when it arrives. A missing field selects the default. */
+  /**
+   * How to present the requested run when it arrives. A missing field selects the default. `by` says whether the user
+   * requested it by opening a link or by changing a setting.
+   */
   #wanted: Presentation & { readonly by: 'link' | 'change' } = { by: 'change' };
 
   constructor({ route, catalogue, simulator, recorded }: LabParts) {

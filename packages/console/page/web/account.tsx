@@ -1,5 +1,5 @@
 // The web page's forms for accounts: logging in (`Login`), accepting an invitation (`Invited`), and changing the
-// password or deleting the account (`Account`). main.tsx decides which of them to show. All three are built on the form
+// password or deleting the account (`Account`). app.tsx decides which of them to show. All three are built on the form
 // `Credentials`, and make their requests through the `SessionStore`.
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';

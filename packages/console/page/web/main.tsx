@@ -139,7 +139,7 @@ function watchForEndedSession(): void {
   });
 }
 
-/** Requests do not survive the page, so this asks before an upload is lost, and gives them up when the page is left. */
+/** Asks before the user leaves the page during an upload, and abandons the running requests when they do leave. */
 function guardRequests(): void {
   addEventListener('beforeunload', (event) => {
     if (files.uploads.value.length > 0) event.preventDefault();

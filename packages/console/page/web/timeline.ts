@@ -33,6 +33,7 @@ const messagesMax = 1_000;
 interface Chat {
   readonly sessions: SessionStore;
   readonly outbox: Outbox;
+  /** The list of rooms. The timeline resets a room's unread count in it when it marks the messages as read. */
   readonly rooms: Signal<readonly Room[]>;
   /** Returns how many requests for `rooms` have failed so far. */
   readonly failedPollCount: () => number;
@@ -275,6 +276,7 @@ export class Timeline {
     );
   }
 
+  /** Merges newer messages into the loaded ones, and marks them as read if the user can see them. */
   add(newer: readonly Message[]): void {
     const all = merged(this.messages.value, newer);
     this.messages.value = this.isAtEnd.value && all.length > messagesMax ? all.slice(-pageSize) : all;
