@@ -6,7 +6,10 @@
 //   a key                  either           TLS (either with `insecure`, unless it also has `tlsCert`)
 //   `tlsClientCa`          TLS              TLS
 //
-// On a node with a key, a port such as the HTTP API can make an exception for health probes (`servesProbes`).
+// A port can deviate from the table through its `ListenerOptions`:
+// - With `isBehindProxy`, it is treated as if the node had no key, and it does not need `insecure`.
+// - With `asksCertificate: false`, as for S3, it is treated as if the node had no `tlsClientCa`.
+// - With `servesProbes`, as for the HTTP API, further clients may send health probes if the node has a key.
 import { isLoopback } from '@grp/core/internal';
 import type { ListenerOptions, ResolvedOptions } from '../options/options.ts';
 
@@ -20,6 +23,7 @@ interface PlainPolicy {
   readonly probes: Origins;
 }
 
+/** Returns the policy of one port. It holds while the node runs, because a reload only replaces existing secrets. */
 export function plainPolicy({ keyring, tls, isInsecure }: ResolvedOptions, how: ListenerOptions): PlainPolicy {
   // A port behind a proxy gets no certificate from the key.
   const usesKey = keyring !== undefined && how.isBehindProxy !== true;
@@ -35,6 +39,7 @@ export function plainPolicy({ keyring, tls, isInsecure }: ResolvedOptions, how: 
   };
 }
 
+/** Whether a client at `host` is among these origins. */
 export function isFrom(origins: Origins, host: string): boolean {
   return origins === 'anywhere' || (origins === 'loopback' && isLoopback(host));
 }
