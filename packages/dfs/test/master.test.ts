@@ -197,6 +197,54 @@ describe('a copy', () => {
     expect(master.of('copy').length).toBeGreaterThan(1);
   });
 
+  test('that fails for an unknown reason is made to another target', () => {
+    const master = new Master(5);
+    master.put(1, 1, 2, 3);
+    master.log.do({ kind: 'down', node: 'n3', incarnation: 3 });
+    master.up(1, 2, 4, 5);
+    const { copy } = (master.of('copy')[0] as Of<'copy'>).order;
+    master.give({ type: 'not-copied', copy, problem: 'timeout' as never });
+    master.wait(200);
+    expect(
+      master
+        .of('copy')
+        .map(({ order }) => order.to.id)
+        .toSorted(),
+    ).toEqual(['n4', 'n5']);
+  });
+
+  test('is not made of a version that was deleted while it waited, and the next one takes its turn', () => {
+    const master = new Master(4, { copiesMax: 1 });
+    for (const blob of [1, 2, 3]) master.put(blob, 1, 2, 3);
+    master.log.do({ kind: 'down', node: 'n3', incarnation: 3 });
+    master.up(1, 2, 4);
+    master.log.put('f2', 4, ['n1', 'n2'], { replicas: 2, keep: 1 });
+    master.copied(master.of('copy')[0] as Of<'copy'>);
+    expect(master.of('copy').map(({ order }) => order.blob)).toEqual([blobId(1), blobId(3)]);
+  });
+
+  test('is forgotten, together with its timeouts, when 1,024 later ones are late too', () => {
+    const limits = { copiesMax: 100, copiesPerServerMax: 100, smallCopiesAsOne: 100 };
+    const master = new Master(4, { ...limits, copyTimeoutMs: 100, retryMs: 20 });
+    // A page has at most 1,000 blobs, so these need two groups.
+    for (let blob = 1; blob <= 1_025; blob++) {
+      master.log.put(`f${blob}`, blob, [`n${1 + (blob % 2)}`, 'n3'], { replicas: 2 });
+    }
+    master.log.do({ kind: 'down', node: 'n3', incarnation: 3 });
+    master.up(1, 2, 4);
+    master.wait(110);
+    const late = master.of('copy');
+    expect(late).toHaveLength(1_025);
+    master.copied(...late.slice(0, 2));
+    const isRepaired = ({ order }: Of<'copy'>) => master.log.meta.state.blobs.get(order.blob)?.holders.length === 2;
+    expect(late.slice(0, 2).map(isRepaired)).toEqual([false, true]);
+
+    // The first blob's next copy times out after 100 ms again, whereas the others get 200 ms.
+    master.wait(220);
+    const copiesOf = (at: number) => master.of('copy').filter(({ order }) => order.blob === late[at]?.order.blob);
+    expect([copiesOf(0).length, copiesOf(2).length]).toEqual([3, 2]);
+  });
+
   test('beyond what is allowed at once, or a second, waits', () => {
     const master = new Master(5, { copiesMax: 3, repairBytesPerSecond: 1_000, repairBurstBytes: 150 });
     for (let blob = 1; blob <= 10; blob++) master.put(blob, 1, 2, 3);

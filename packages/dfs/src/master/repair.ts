@@ -53,13 +53,6 @@ interface Retry {
   readonly timeouts: number;
 }
 
-const blamedServer: Record<CopyProblem, 'from' | 'to'> = {
-  'source-bad': 'from',
-  'source-unreachable': 'from',
-  'target-unreachable': 'to',
-  'target-full': 'to',
-};
-
 /**
  * Each timeout doubles the time limit for the blob's next copy, up to this many times. If all servers are slow, more
  * time helps, whereas more copies do not.
@@ -229,12 +222,13 @@ export class Repair {
     const active = this.#onTime.get(copy);
     this.#end(copy);
     if (active === undefined) return;
-    const { blob, bytes, from } = active.order;
+    const { blob, bytes, from, to } = active.order;
     const { now, config } = context;
     this.#limits.refundTokens(active);
     // Only the target claims that the source's replica is bad. Have the source verify it before it is dropped.
     if (problem === 'source-bad') context.recordSuspicion(blob, from.id);
-    this.#avoidedUntil.set(active.order[blamedServer[problem]].id, now + config.retryMs);
+    const blamed = problem === 'source-bad' || problem === 'source-unreachable' ? from : to;
+    this.#avoidedUntil.set(blamed.id, now + config.retryMs);
     // Another source or target may work, so retry soon. But a blob that is large enough to empty the token bucket waits
     // longer than the server is avoided, so that other blobs go first, including those that need that server.
     const delayMs = bytes > config.repairBurstBytes ? 2 * config.retryMs : config.retryMs / 10;
