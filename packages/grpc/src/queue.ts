@@ -1,6 +1,6 @@
 /** A FIFO queue whose `shift` takes amortized constant time. `Array.shift` takes linear time on a long array. */
 export class Queue<Item> {
-  readonly #items: (Item | undefined)[] = [];
+  #items: (Item | undefined)[] = [];
   /** The index of the first item. `shift` removes the empty slots before it once they make up half of the array. */
   #start = 0;
 
@@ -21,7 +21,9 @@ export class Queue<Item> {
   }
 
   push(item: Item): void {
-    this.#items.push(item);
+    // V8 would reserve 17 slots for the first item. Thousands of waiting responses may each have a queue of one item.
+    if (this.#items.length === 0) this.#items = [item];
+    else this.#items.push(item);
   }
 
   shift(): void {
