@@ -100,7 +100,7 @@ export class Backlog {
   #startMoves(context: MasterContext): void {
     const { repair, balancer } = this.#workers;
     const round = balancer.currentRound(context, repair);
-    if (round !== this.#moves?.round) this.#moves = round && { round, queues: this.#repairsOf(context, round) };
+    if (round !== this.#moves?.round) this.#moves = round && { round, queues: this.#moveQueuesOf(context, round) };
     if (this.#moves === undefined) return;
 
     const { queues } = this.#moves;
@@ -109,7 +109,7 @@ export class Backlog {
   }
 
   /** Creates a queue for each group whose replicas may move in this round. */
-  #repairsOf(context: MasterContext, round: Round): MoveQueue[] {
+  #moveQueuesOf(context: MasterContext, round: Round): MoveQueue[] {
     const queues: MoveQueue[] = [];
     for (const group of context.state.blobs.groups()) {
       if (!group.holders.includes(round.from.id)) continue;

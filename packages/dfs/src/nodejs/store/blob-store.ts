@@ -21,7 +21,7 @@
 // and `wipe` erases the whole store.
 //
 // If the disk fails, the store stops for good: after a failed fsync, it cannot know what has reached the disk. A full
-// disk or a temporary shortage fails only the call that meets it. `StoreState.told` makes this distinction.
+// disk or a temporary shortage fails only the call that meets it. `StoreState.convertError` makes this distinction.
 import { access, constants } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import {

@@ -12,8 +12,8 @@
 // has been aborted, and then releases its "claim", the disk space that it holds for the rest of its content (see
 // free-space.ts).
 //
-// `StoreState.told` converts system errors for the caller. Unless the cause is a full disk or a temporary shortage, it
-// also stops the store.
+// `StoreState.convertError` converts system errors for the caller. Unless the cause is a full disk or a temporary
+// shortage, it also stops the store.
 import { crc32 } from 'node:zlib';
 import { withResolvers } from '@grp/core/internal';
 import { dfsError } from '../../errors.ts';

@@ -210,7 +210,7 @@ export class Compaction implements Borrower {
         this.doneCount++;
         await this.#state.space.measure();
       } catch (cause) {
-        // `told` stops the store if the disk has failed. If it is merely full, the next removal starts another attempt.
+        // This stops the store if the disk has failed. If it is merely full, the next removal starts another attempt.
         const error = this.#state.convertError(cause);
         this.problem = error;
         this.#failedAt = this.#state.folder.now();

@@ -1,5 +1,5 @@
-// The on-disk format of the blob store: its records and the names of its files. lane.ts writes this format, and
-// recovery.ts reads it. The section "Disk" of PROTOCOL.md lists the byte offsets. Numbers are little-endian.
+// The on-disk format of the blob store: its records and the names of its files. segment-writer.ts writes this format,
+// and recovery.ts reads it. The section "Disk" of PROTOCOL.md lists the byte offsets. Numbers are little-endian.
 //
 // A "blob" is the content of one file version. It is checksummed in "frames" of 1 MiB. The store appends records to
 // files called "segments". A large blob gets a file of its own, and its record only refers to that file.
