@@ -134,3 +134,10 @@ test('a client asks for a position only after a second without one, and not for 
   write.end(write.begin(smallPut), undefined);
   expect(write.begin(largePut)).toMatchObject({ since: 7 });
 });
+
+test('a put that comes too late learns up to which position the log has forgotten results', () => {
+  const { log, since, send, drain } = leader();
+  log.one({ kind: 'tombstone', blob: commit.blob, holders: [] });
+  send({ ...commit, epoch: since, acks: [] }, log.meta.state.position);
+  expect(drain()).toEqual([{ kind: 'tombstoned', forgottenTo: log.meta.state.position - requestsMax }]);
+});

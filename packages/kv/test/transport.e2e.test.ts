@@ -1,9 +1,12 @@
 import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { httpTransport } from '../src/http/transport.ts';
+import { httpTransport, jsonFrom } from '../src/http/transport.ts';
 
 // A server that stops ends its streams, and the program closes a watch in the same moment.
 test.each([0, 1, 2])('an abort after %i lines of a complete response does not crash the program', async (count) => {
@@ -52,4 +55,29 @@ test('a long request reports its connection, and the progress that the server se
   let text = '';
   for await (const line of lines) text += line;
   expect([text, connections]).toEqual(['Bearer secret 7\n', 1]);
+});
+
+test('a request whose token is rejected is sent again only if the token file has a new one', async () => {
+  const tokens: unknown[] = [];
+  const server = createServer((request, response) => {
+    tokens.push(request.headers.authorization);
+    if (request.headers.authorization === 'Bearer new') request.pipe(response);
+    else response.writeHead(401).end();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const folder = mkdtempSync(join(tmpdir(), 'grp-token-'));
+  onTestFinished(() => {
+    server.close().closeAllConnections();
+    rmSync(folder, { recursive: true });
+  });
+
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const tokenFile = join(folder, 'token');
+  writeFileSync(tokenFile, 'old\n');
+  const transport = httpTransport({ tokenFile });
+  const post = () => transport.post(address, '/', { key: 'a' }, { signal: AbortSignal.timeout(10_000) }).then(jsonFrom);
+  await expect(post()).rejects.toMatchObject({ kind: 'denied' });
+  writeFileSync(tokenFile, 'new\n');
+  expect(await post()).toEqual({ key: 'a' });
+  expect(tokens).toEqual(['Bearer old', 'Bearer old', 'Bearer new']);
 });
