@@ -480,3 +480,14 @@ test('the nick of a member who is put on the allow list belongs to that member i
   await execute('policy', { allow: ['bob', `key:${toBase64(signerOf('eve').publicKey)}`] });
   expect(await ask(eve, 'join')).toBe('done');
 });
+
+test('somebody who has lost their computer gets back in when their nick is put on the allow list again', async () => {
+  const { add, ask, execute, world } = await meet();
+  await execute('policy', { access: 'allow', allow: ['bob'] });
+  world.network.partition(['bob']);
+  await world.run(70_000);
+  const withNewKey = await add('eve', { nick: 'bob' });
+  expect(await ask(withNewKey, 'join')).toBe('TRACKER_INVITE_ONLY');
+  for (const allow of [[], ['bob']]) await execute('policy', { allow });
+  expect(await ask(withNewKey, 'join')).toBe('done');
+});
