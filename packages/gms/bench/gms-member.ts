@@ -24,9 +24,10 @@ let watched = { lastAt: 0, gapMs: 0, deliveries: 0 };
 const { group, seed } = await { group: openGroup, node: openNode, nats: openNats }[plan.kind]();
 
 interface Opened {
-  readonly group: Pick<Group, 'post' | 'view'> & {
-    readonly delivered: Pick<Group['delivered'], 'sequence' | 'orderHash'>;
-  };
+  readonly group: Pick<Group, 'post' | 'view'> &
+    Partial<Pick<Group, 'multicast'>> & {
+      readonly delivered: Pick<Group['delivered'], 'sequence' | 'orderHash'>;
+    };
   /** For later members. */
   readonly seed: string;
 }
@@ -117,16 +118,27 @@ function onMessage(isOwn: boolean, bytes: Uint8Array, start: number): void {
 }
 
 function fill(): void {
-  if (isSending) while (sent - returned < sending.window && post());
+  if (isSending && sending.awaitsReceipts !== true) while (sent - returned < sending.window && post());
+}
+
+/** Numbers and counts a message. This comes before sending it, because the leader may deliver it within the call. */
+function nextPayload(): Uint8Array {
+  numbers.setUint32(0, sent, true);
+  if ((sent & timedMask) === 0) sentAt[sent % timesKept] = performance.now();
+  sent++;
+  return payload;
+}
+
+/** Makes one call of `multicast` after the other, until the turn ends. */
+async function keepCalling(turn: Sending): Promise<void> {
+  const isCurrent = (): boolean => isSending && sending === turn;
+  while (isCurrent()) await group.multicast?.(nextPayload());
 }
 
 /** Sends the next number. False: a group without its majority for a moment takes nothing, and it is tried again. */
 function post(): boolean {
-  numbers.setUint32(0, sent, true);
-  if ((sent & timedMask) === 0) sentAt[sent % timesKept] = performance.now();
-  sent++; // before it is posted, because at the leader of a small group it may come back from within
   try {
-    if (group.post(payload)) return true;
+    if (group.post(nextPayload())) return true;
   } catch {
     // as if the queue were full
   }
@@ -153,7 +165,8 @@ const orders: Readonly<Record<string, (given: Sending) => Responses[keyof Respon
     numbers = new DataView(payload.buffer);
     timedMask = sending.window === 1 ? 0 : 15;
     isSending = true;
-    if (sending.rate === undefined) fill();
+    if (sending.awaitsReceipts === true) for (let call = 0; call < given.window; call++) void keepCalling(given);
+    else if (sending.rate === undefined) fill();
     else sendAtRate(sending.rate);
   },
   stop: () => void (isSending = false),

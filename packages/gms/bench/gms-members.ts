@@ -16,6 +16,8 @@ export interface Sending {
   readonly payloadBytes: number;
   /** Own messages under way; 0: this one only receives. */
   readonly window: number;
+  /** If true, the window counts calls of `multicast` that wait for their receipts. Otherwise, the member posts. */
+  readonly awaitsReceipts?: boolean | undefined;
   /** Messages a second instead of a window. */
   readonly rate?: number;
 }
@@ -105,6 +107,7 @@ export interface Cell {
   readonly payloadBytes: number;
   /** Own messages under way at each sender. */
   readonly window: number;
+  readonly awaitsReceipts?: boolean;
 }
 
 export interface CellTimes {
@@ -138,7 +141,7 @@ export async function openMembers(
 async function measureTurn(cell: Cell, times: CellTimes, members: readonly Member[], servers: readonly number[]) {
   for (const member of members) {
     const window = cell.window > 1 || member === members.at(-1) ? cell.window : 0;
-    member.send('go', { payloadBytes: cell.payloadBytes, window });
+    member.send('go', { payloadBytes: cell.payloadBytes, window, awaitsReceipts: cell.awaitsReceipts });
   }
   await pause(times.warmUpMs);
   sendToAll(members, 'measure');

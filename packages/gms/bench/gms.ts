@@ -48,8 +48,9 @@ const faults: string[] = [];
 async function measureSize(members: number, folder: string): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const turnOf = (opened: Members): Members['turn'] => stack.adopt(opened, () => opened.end()).turn;
+  const agreed = turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'agreed' }));
   const systems: Record<string, Members['turn']> = {
-    agreed: turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'agreed' })),
+    agreed,
     safe: turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'safe' })),
     plain: turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'agreed', hasKey: false })),
   };
@@ -71,6 +72,24 @@ async function measureSize(members: number, folder: string): Promise<void> {
     await inTurns(index === 0 ? Math.ceil(members / 2) : 1, sides);
     note(cell, await inTurns(plan.turns, sides));
     progress(`${JSON.stringify(cell)}: measured after ${Math.round(process.uptime())} s`);
+  }
+  await measureReceipts(
+    members,
+    turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'agreed' })),
+    agreed,
+  );
+}
+
+/** Compares awaited calls of `multicast` with `post`. They need two groups, because receipts change a view's acks. */
+async function measureReceipts(members: number, calling: Members['turn'], posting: Members['turn']): Promise<void> {
+  for (const window of [256, 1]) {
+    const cell = { members, payloadBytes: 100, window };
+    const sides = { grp: () => calling({ ...cell, awaitsReceipts: true }), post: () => posting(cell) };
+    await inTurns(window === 1 ? 1 : Math.ceil(members / 2), sides);
+    const turns = await inTurns(plan.turns, sides);
+    faults.push(...Object.values(turns).flatMap((side = []) => side.flatMap((turn) => turn.faults)));
+    const what = `Group of ${members}: multicast of 100 bytes with a receipt, ${window} in flight`;
+    table.push(figureOf({ what, unit: '/s' }, turns, ({ perSecond }) => perSecond));
   }
 }
 
