@@ -67,6 +67,20 @@ test.each([
   ]);
 });
 
+test('a node whose replica lags catches up before it numbers a page of versions', async () => {
+  const { app, state, part } = fileApi();
+  const older: object[] = [];
+  const read = async (query: () => unknown): Promise<unknown> => {
+    older.push({ blob: 'b2' }, {}, { blob: 'b1' });
+    return query();
+  };
+  Object.assign(part.meta.state, { files: { history: () => older } });
+  Object.assign(part.group, { server: { read } });
+  state.answer = { kind: 'versions-listed', versions: [{ version: 9, at: 0, blob: 'b3' }] } as never;
+  const response = await app.inject({ method: 'GET', url: '/v1/dfs/versions?name=a&limit=1' });
+  expect(response.json()).toMatchObject({ versions: [{ version: 9, order: 3 }], next: 9 });
+});
+
 test('a check begins on this node, and the state of the repair can be read', async () => {
   const { app, state } = fileApi();
   const begun = await app.inject({ method: 'POST', url: '/v1/dfs/repair', body: {} });

@@ -160,18 +160,17 @@ export class DfsRequests {
     const { name, limit = versionsMax, before, unnumbered = false, ...options } = input;
     assertStoredName(name);
     const { versions } = await this.#ask({ kind: 'versions', name, limit, before }, 'versions-listed', options);
-    // `order` numbers the versions that have content, starting at 1 for the oldest. If this page is full, there may be
-    // older versions beyond it. Count those in this node's own replica of the metadata, which also shows whether there
-    // is a next page.
-    let order = versions.filter(({ blob }) => blob !== undefined).length;
-    let next: number | undefined;
-    if (versions.length === limit) {
-      for (const { blob } of this.#part.meta.state.files.history(name, versions.at(-1)?.version)) {
-        next = versions.at(-1)?.version;
-        if (unnumbered) break;
-        if (blob !== undefined) order++;
-      }
+    // If this page is full, there may be older versions beyond it. Look for them in this node's own replica of the
+    // metadata, which must first catch up with the leader.
+    const last = versions.length === limit ? versions.at(-1)?.version : undefined;
+    const lookBack = (): OlderVersions => olderVersions(this.#part.meta.state.files.history(name, last), unnumbered);
+    let older: OlderVersions = { exist: false, withContent: 0 };
+    if (last !== undefined) {
+      older = options.local ? lookBack() : await readCurrent(this.#part.group, this.#clock, lookBack);
     }
+    const next = older.exist ? last : undefined;
+    // `order` numbers the versions that have content, starting at 1 for the oldest.
+    let order = versions.filter(({ blob }) => blob !== undefined).length + older.withContent;
     return asDocument('dfs.versions', {
       name,
       versions: versions.map(({ version, bytes, sha256, at, blob, author, holders }) => {
@@ -355,6 +354,23 @@ export class DfsRequests {
   #ask<Kind extends MetaReply['kind']>(request: MetaRequest, kind: Kind, { local, signal }: QueryOptions) {
     return asked(local ? this.#part.local : this.#part, { request, kind, clock: this.#clock, signal });
   }
+}
+
+/** What lies beyond a page of versions. */
+interface OlderVersions {
+  readonly exist: boolean;
+  /** How many of them are not deletion markers. They are not counted for an unnumbered list. */
+  readonly withContent: number;
+}
+
+function olderVersions(history: Iterable<{ readonly blob?: unknown }>, isUnnumbered: boolean): OlderVersions {
+  const older = { exist: false, withContent: 0 };
+  for (const { blob } of history) {
+    older.exist = true;
+    if (isUnnumbered) break;
+    if (blob !== undefined) older.withContent++;
+  }
+  return older;
 }
 
 export function putDocument({ name, version, bytes, sha256, replicas }: PutFileResult) {

@@ -66,7 +66,7 @@ export function fileApi() {
   });
   dfsRoutes(server.app, part, context);
   onTestFinished(() => server.close(0));
-  return { app: server.app, clock, state };
+  return { app: server.app, clock, state, part };
 }
 
 function gone(): never {
