@@ -167,6 +167,18 @@ test('a frame that was sent stays as it is when its messages are sent again in t
   expect(frame).toEqual(sent);
 });
 
+test('an own message that is ordered while it waits for its retransmission is not sent again', () => {
+  const own = new SendQueue({ frameBytes: 500, queueBytesMax: 1_000, windowBytes: 1_000 });
+  for (const size of [3, 4]) {
+    own.append(new Uint8Array(size));
+    own.take();
+  }
+  own.resend();
+  own.ordered(1, 9);
+  own.release(9);
+  expect([own.take()?.first, own.take()]).toEqual([2, undefined]);
+});
+
 test('an own message that was ordered but not delivered is kept in the next view, whatever is stable there', () => {
   const own = new SendQueue({ frameBytes: 500, queueBytesMax: 1_000, windowBytes: 1_000 });
   own.append(new Uint8Array(3));

@@ -60,6 +60,24 @@ describe('a call resolves promptly', () => {
   });
 });
 
+test.each([
+  ['a b c', 'a', 1],
+  ['a b c', 'b', 2],
+  ['a b c d e', 'a', 1],
+  ['a b c d e', 'b', 2],
+])(
+  'in "%s", a call of %s is delivered after %i trips, without waiting for its receipt',
+  async (names, sender, trips) => {
+    const lists = await formed(names);
+    for (const count of [1, 2]) {
+      void lists.send(sender, 'tea');
+      await lists.world.run(10 * trips + 1);
+      for (const name of lists.world.names) expect(lists.process(name).items).toHaveLength(count);
+      await lists.world.run(100);
+    }
+  },
+);
+
 describe('without a majority', () => {
   test.each([
     ['a b c', ['a'], 'a'],
@@ -209,3 +227,11 @@ test('each call ends, and no resolved message is lost, when a minority is cut of
   }
   expect(resolvedCount).toBeGreaterThan(100);
 }, 1_200_000);
+
+test('a view change that waits for a vote names the member that has promised but not voted', () => {
+  const ring = wholeRing(4);
+  ring.loses = (to, { kind }) => to === 'n3' && kind === 'sync';
+  crashNoticed(ring, 'n4');
+  ring.runFor(500);
+  expect(ring.peer('n1').machine.stall?.waitsFor).toBe('n3 to agree on the next view');
+});

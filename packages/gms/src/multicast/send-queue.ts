@@ -142,10 +142,12 @@ export class SendQueue {
   ordered(first: number, sequence: number): void {
     const batch = this.#batches[this.#orderedCount];
     if (batch?.first !== first) return;
+    // `resend` may have marked the batch as unsent although the leader had received it.
+    if (first < this.firstUnsent) this.#sentBytes -= batch.frame.length;
+    else this.#unsent--;
     this.#orderedCount++;
     batch.sequence = sequence;
     this.waitingBytes -= batch.frame.length - headerBytes;
-    this.#sentBytes -= batch.frame.length;
   }
 
   /** Removes the batches that are ordered at or before the sequence number `stable`. */

@@ -18,6 +18,7 @@ import type { Millis } from '@grp/core';
 import type { Stall } from '@grp/core/internal';
 import type { GroupStatus } from '../api.ts';
 import { joinHint } from '../errors.ts';
+import { awaitedMembers } from '../views/flush.ts';
 import { knownAddresses, whyJoining } from '../views/founding.ts';
 import { addressesInDoubt } from '../views/meeting.ts';
 import { missingMembers } from '../views/opening.ts';
@@ -215,13 +216,12 @@ function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
   }
   if (group.blockedAt !== undefined) {
     const { proposing } = flush;
-    // During a view change, the proposer waits for the members' promises. Everyone else waits for the coordinator (the
+    // During a view change, the proposer waits for the members' responses. Everyone else waits for the coordinator (the
     // first member that is not considered failed), which is normally the proposer.
-    const silent = others.filter(({ id }) =>
+    const silent =
       proposing === undefined
-        ? id === coordinatorOf(group, table)?.id
-        : !proposing.promises.has(table.rankOf(id) ?? -1),
-    );
+        ? others.filter(({ id }) => id === coordinatorOf(group, table)?.id)
+        : awaitedMembers(group, table, proposing);
     return { waitsFor: `${names(silent)} to agree on the next view` };
   }
   if (!table.isLeader) return { waitsFor: `the leader ${table.leader.name}` };

@@ -33,6 +33,7 @@
 // acts on those at the end of the step, which is one batch of inputs.
 import { invariant, type Address, type NodeId } from '@grp/core';
 import { below } from '@grp/core/internal';
+import type { GroupMember } from '../api.ts';
 import { sendMissing } from './fills.ts';
 import { announceDead } from './outsiders.ts';
 import type { Stamp } from '../protocol/frames.ts';
@@ -406,11 +407,7 @@ function armTimeout(group: GroupState): void {
 }
 
 /** Returns the members that have not responded in the current phase and are not out. */
-function awaitedMembers(
-  group: GroupState,
-  table: ViewTable,
-  attempt: Proposing,
-): readonly { readonly id: NodeId; readonly address: Address }[] {
+export function awaitedMembers(group: GroupState, table: ViewTable, attempt: Proposing): readonly GroupMember[] {
   const hasResponded = (rank: number): boolean =>
     attempt.proposal === undefined ? attempt.promises.has(rank) : attempt.accepts.has(rank);
   return table.view.members.filter(({ id }, rank) => !hasResponded(rank) && !isOut(group, id));
