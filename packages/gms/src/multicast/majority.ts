@@ -6,7 +6,7 @@
 // it comes back. Any other sender depends on the acknowledgements that the leader collects:
 //
 //   sender → leader     ack, `wantsReceipts`   this member calls `multicast()`; repeated in each of its acks
-//   leader → followers  stable, `secured`      for the rest of this view, acknowledge frames without delay
+//   leader → followers  stable, `secured`      for the rest of this view, acknowledge such senders immediately
 //   leader → sender     stable, `secured`      a majority has the messages up to this one
 //
 // So a group that only uses `post()` sends nothing extra. A leader of 0.9.0 never reports `secured`, and the sender

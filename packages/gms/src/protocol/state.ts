@@ -218,7 +218,7 @@ export interface Founding {
   readonly foundWith?: readonly Address[] | undefined;
   /**
    * Set if the join has no option `expect`. After an exclusion or the loss of the majority, this member then creates no
-   * new group while any address is silent, because the majority may be running there.
+   * new group while a known address is silent, because the majority may be running there.
    */
   readonly waitsForAll?: boolean | undefined;
 }

@@ -220,7 +220,8 @@ function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose:
 /**
  * Called after all inputs of a step. The coordinator of a minority recovers the group immediately if all lost members
  * are known to have restarted. If some are unaccounted for, it waits for `recoverMs`, and recovers only if they are
- * fewer than half of the view, because otherwise they could still be running the group.
+ * fewer than half of the view, because otherwise they could still be running the group. In both cases, a member without
+ * `expect` first waits until `addressesInDoubt` is empty.
  */
 export function continueAfterLoss(group: GroupState): void {
   const { table, isSettled, now, config, deadlines, meeting } = group;
@@ -255,7 +256,8 @@ export function continueAfterLoss(group: GroupState): void {
 /**
  * Returns the addresses that keep a member without `expect` from recovering. The others may have excluded this member
  * behind a partition, and restarted one by one. Their group would still be running, and a second one would lose
- * messages with a receipt. So the node at every address that this member knows must be asking to join it.
+ * messages with a receipt. So the node at every address that this member knows must be asking to join it. A group
+ * at other addresses goes unnoticed. Only the coordinator records applicants, so other members doubt every address.
  *
  * A pair is the exception, because the other member cannot have decided a view that this member has not accepted.
  */
