@@ -1,5 +1,5 @@
-// The proof with which a node tells a command on its host where its key file is. This file doesn't load the library
-// for X.509.
+// The proof with which a node tells a command on its host where its key file is. This file doesn't load the encoder
+// for certificates.
 import { createHmac, hkdfSync } from 'node:crypto';
 
 /** What a node asserts when it names its key file. */

@@ -16,7 +16,7 @@ export interface KeyHolderTls extends Credentials {
   readonly servername: string;
 }
 
-/** Loads the encoder for certificates, and returns a function that derives the authority of a cluster key without waiting. */
+/** Loads the encoder for certificates, and returns a synchronous function that derives a cluster key's authority. */
 export async function loadDerivation(): Promise<(clusterKey: Uint8Array) => Authority> {
   const { Authority } = await import('./authority.ts');
   return (clusterKey) => new Authority(clusterKey);
