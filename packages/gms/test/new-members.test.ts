@@ -205,9 +205,11 @@ describe('without expect, after a crash of the majority', () => {
     expect(await outcome(world, node(survivor).multicast('tea'))).toMatchObject({ sequence: 2 });
   });
 
-  test('a larger group continues with the state of the survivor', async () => {
-    const { lists } = await restartAllBut('a', ['a', 'b', 'c']);
-    expect(lists).toEqual({ a: ['milk'], b: ['milk'], c: ['milk'] });
+  test('a larger group stays blocked, and both sides name the option', async () => {
+    const { node, joined } = await restartAllBut('a', ['a', 'b', 'c']);
+    const hint = expect.stringContaining('option expect');
+    expect(joined).toMatchObject({ code: 'GMS_JOIN_TIMEOUT', hint });
+    await expect(node('a').multicast('tea')).rejects.toMatchObject({ code: 'GMS_NO_QUORUM', hint });
   });
 });
 

@@ -1,7 +1,7 @@
 // Members that join without the option `expect` still find the other half of their group.
 import { expect, test } from 'vitest';
 import { Lists } from './support/lists.ts';
-import { addressOf, outcome } from './support/world.ts';
+import { outcome } from './support/world.ts';
 
 test.each([
   { names: 'a b', how: 'crash', pauseMs: 0 },
@@ -64,57 +64,63 @@ test.each([[[]], [['c']]])('an excluded member keeps the last state if a restart
   for (const name of world.names) expect(lists.process(name).items).toEqual(['milk']);
 });
 
-/** Cuts c off, and restarts the other members of its view one after the other, while d and e keep the group running. */
-async function withOutdatedMember(restarted: readonly string[]): Promise<Lists> {
-  const lists = new Lists(['a', 'b', 'c', 'd', 'e']);
+test.each([['a'], ['a b']])('a member that was cut off creates no second group after restarts of %s', async (names) => {
+  // Seed 475 of the simulation found this. The group goes on with members that c has never heard of.
+  const restarted = names.split(' ');
+  const lists = new Lists(['a', 'b', 'c', 'd', 'e', 'f']);
   const { world } = lists;
-  for (const name of ['a', 'b', 'c']) await outcome(world, lists.join(name, name === 'a' ? [] : world.names));
-  await outcome(world, lists.send('a', 'milk'));
+  await lists.form(['a', 'b', 'c']);
   world.network.partition(['c']);
   await world.run(3_000);
-  for (const name of ['d', 'e', ...restarted]) {
-    if (restarted.includes(name)) world.crash(name, 'host');
-    await outcome(world, lists.join(name, world.names));
-  }
+  for (const name of ['d', 'e', 'f']) await outcome(world, lists.join(name, ['a']));
+  for (const name of restarted) world.crash(name, 'host');
+  world.network.partition(['c', ...restarted]);
+  for (const name of restarted) void lists.join(name, ['c', 'd']);
+  await world.run(15_000);
   expect(await outcome(world, lists.send('d', 'eggs'))).toBe('delivered');
+  expect(await outcome(world, lists.send('c', 'tea'))).toBe('GMS_NO_QUORUM');
+});
+
+test('a member of a pair that has accepted a third member creates no second group', async () => {
+  const lists = new Lists(['a', 'b', 'c', 'd']);
+  const { world } = lists;
+  await lists.form(['a', 'b']);
+  // b is cut off after its vote for the view with c, and before it learns that this view is decided.
+  world.node('a').on('view', ({ view }) => view.id === 3 && world.network.partition(['b']));
+  for (const name of ['c', 'd']) await outcome(world, lists.join(name, ['a']));
+  expect(world.node('b').view?.members).toHaveLength(2);
+  world.crash('a', 'host');
+  world.network.partition(['a', 'b']);
+  void lists.join('a', ['b']);
+  await world.run(15_000);
+  expect(await outcome(world, lists.send('c', 'eggs'))).toBe('delivered');
+  expect(await outcome(world, lists.send('b', 'tea'))).toBe('GMS_NO_QUORUM');
+});
+
+/** Two of three members crash. The first restarts without seeds, and the other at a new address. */
+async function withBlockedSurvivor(): Promise<Lists> {
+  const lists = new Lists(['a', 'b', 'c', 'new b']);
+  const { world } = lists;
+  await lists.form(['a', 'b', 'c']);
+  for (const name of ['a', 'b']) world.crash(name, 'host');
+  await world.run(5_000);
+  void lists.join('a', []);
+  void lists.join('new b', ['a']);
+  await world.run(20_000);
+  expect(await outcome(world, lists.send('a', 'eggs'))).toBe('GMS_NOT_JOINED');
   return lists;
 }
 
-test.each([['a'], ['a b']])('a member that was cut off creates no second group after restarts of %s', async (names) => {
-  // Seed 475 of the simulation found this.
-  const restarted = names.split(' ');
-  const lists = await withOutdatedMember(restarted);
-  const { world } = lists;
-  for (const name of restarted) world.crash(name, 'host');
-  world.network.partition(['c', ...restarted]);
-  for (const name of restarted) void lists.join(name, world.names);
-  await world.run(30_000);
-  expect(await outcome(world, lists.send('c', 'tea'))).toBe('GMS_NO_QUORUM');
-  expect(world.node('c').trouble).toContain(`${addressOf(world, 'd')}, ${addressOf(world, 'e')}`);
+test('a restarted majority waits for the survivor, and gets its state after down()', async () => {
+  const lists = await withBlockedSurvivor();
+  lists.world.node('c').down(['a', 'b']);
+  await lists.untilWhole(['a', 'new b', 'c']);
+  for (const name of ['a', 'new b', 'c']) expect(lists.process(name).items).toEqual(['milk']);
 });
 
-test('a survivor does not continue after one request from each node, which a partition may have delayed', async () => {
-  const lists = new Lists(['a', 'b', 'c']);
-  const { world } = lists;
-  await lists.form(world.names);
-  for (const name of ['a', 'b']) world.crash(name, 'host');
-  await world.run(5_000);
-  const { foundingId } = world.node('c');
-  for (const name of ['a', 'b']) void lists.join(name, ['c']);
-  await world.run(100);
-  world.network.partition(['c']);
-  await world.run(10_000);
-  expect(world.node('c').foundingId).toBe(foundingId);
-});
-
-test.each([[[]], [['c']]])('a survivor continues when the majority restarts, a with the seeds %j', async (seeds) => {
-  const lists = new Lists(['a', 'b', 'c']);
-  const { world } = lists;
-  await lists.form(world.names);
-  for (const name of ['a', 'b']) world.crash(name, 'host');
-  await world.run(5_000);
-  void lists.join('a', seeds);
-  void lists.join('b', ['a']);
-  await lists.untilWhole();
-  for (const name of world.names) expect(lists.process(name).items).toEqual(['milk']);
+test('a restarted majority stops waiting for a survivor that has ended too', async () => {
+  const lists = await withBlockedSurvivor();
+  lists.world.crash('c', 'host');
+  await lists.untilWhole(['a', 'new b']);
+  expect(await outcome(lists.world, lists.send('a', 'eggs'))).toBe('delivered');
 });

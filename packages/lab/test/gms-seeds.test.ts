@@ -80,7 +80,7 @@ test('a group of three recovers if one member is excluded while the leave of ano
   // In this seed, n2 begins to leave, and n3 is excluded. Then n1 accepts a view that adds n3 again, and loses its link
   // to n2 before that view is installed.
   const report = gms.run('chaos', { seed: 184, nodeCount: 3, durationMs: 20_000 });
-  expect(report).toMatchObject({ violations: [] });
+  expect(report).toMatchObject({ violations: [], counts: { 'declared-dead': 1 } });
 });
 
 test('a member that returns from a partition does not take the running majority for crashed', () => {
@@ -104,5 +104,7 @@ test('a run fails if a pair that should recover by a restart of its leaver stays
   onTestFinished(() => join.mockRestore());
   run.settle();
   expect(world.node('n1').group.status).toBe('blocked');
-  expect(run.finish().violations[0]).toMatchObject({ checker: 'convergence' });
+  const { counts, violations } = run.finish();
+  expect(counts).not.toHaveProperty('declared-dead');
+  expect(violations[0]).toMatchObject({ checker: 'convergence' });
 });

@@ -217,10 +217,10 @@ export interface Founding {
    */
   readonly foundWith?: readonly Address[] | undefined;
   /**
-   * Set if the join has no option `expect`. After an exclusion or the loss of the majority, this member then creates no
-   * new group while a known address is silent, because the majority may be running there.
+   * Set if the join has no option `expect`. The majority may be running behind a partition, so this member then starts
+   * no second group on a guess, neither after an exclusion (founding.ts) nor after losing the majority (meeting.ts).
    */
-  readonly waitsForAll?: boolean | undefined;
+  readonly isCautious?: boolean | undefined;
 }
 
 /** The data for ordering, acknowledging and delivering messages within a view (multicast.ts). */
@@ -343,8 +343,6 @@ export interface Applicant {
   readonly member: GroupMember;
   /** The request number at which the node's messages will continue. */
   readonly nextRequest: number;
-  /** When the node first asked. */
-  readonly since: Millis;
   /** When the node last asked. An applicant that stops asking has joined elsewhere or has ended. */
   readonly at: Millis;
   /** When the node last confirmed, in response to `propose`, that it still wants to join. */

@@ -20,7 +20,7 @@ import type { GroupStatus } from '../api.ts';
 import { joinHint } from '../errors.ts';
 import { awaitedMembers } from '../views/flush.ts';
 import { knownAddresses, whyJoining } from '../views/founding.ts';
-import { addressesInDoubt } from '../views/meeting.ts';
+import { mayRecover } from '../views/meeting.ts';
 import { missingMembers } from '../views/opening.ts';
 import type { ViewTable } from '../views/view-table.ts';
 import { isOut, coordinatorOf } from '../views/membership.ts';
@@ -116,8 +116,7 @@ function downAdvice(group: GroupState): string {
 function describeLostMajority(group: GroupState): string {
   const problem = `${describeLostMembers(group)}, and the group needs a majority: ${remedyOf(group)}`;
   // If the lost members can simply be restarted on any host, there is no need to mention `group.down()`.
-  const { options, founding, adviseDown } = group;
-  const isRestartEnough = options.hasUniqueNames && founding.waitsForAll !== true && adviseDown === undefined;
+  const isRestartEnough = group.options.hasUniqueNames && mayRecover(group) && group.adviseDown === undefined;
   return isRestartEnough ? problem : `${problem}. ${downAdvice(group)}`;
 }
 
@@ -129,10 +128,10 @@ function describeLostMembers(group: GroupState): string {
 
 /** Says what an operator can do so that a group that has lost its majority continues. */
 function remedyOf(group: GroupState): string {
-  const { options, table } = group;
-  const addresses = table === undefined ? [] : addressesInDoubt(group, table);
-  if (addresses.length > 0) return `repair the network, or start members again at ${formatList(addresses)}`;
-  const where = options.hasUniqueNames ? 'with the same names, on any host' : 'at the same addresses';
+  if (!mayRecover(group)) {
+    return 'repair the network, or restart all members, because crashed ones can return only with the option expect';
+  }
+  const where = group.options.hasUniqueNames ? 'with the same names, on any host' : 'at the same addresses';
   return `repair the network, or start them again ${where}`;
 }
 

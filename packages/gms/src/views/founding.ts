@@ -43,7 +43,7 @@ const returnTimeoutMs = 10_000;
 
 /** The rules for a join without the option `expect`: only a node that knows no other address creates the group. */
 export function plainFounding(self: Address, seeds: readonly Address[]): Founding {
-  return { expect: 1, nodes: 1, joinOnly: seeds.some((seed) => seed !== self), waitsForAll: true };
+  return { expect: 1, nodes: 1, joinOnly: seeds.some((seed) => seed !== self), isCautious: true };
 }
 
 /** Describes what a joining node is waiting for, for status and error messages. */
@@ -191,14 +191,23 @@ export function onRefusal(group: GroupState, from: Address, reason: JoinRefusal)
  * member may create the group again, because it has the state. So may nodes that list each other in a cycle (see
  * `listersOf`), because each of them would otherwise wait for the next for ever.
  *
- * With `waitsForAll`, a former member creates the group only if it has kept its state and every address has responded.
+ * Without `expect`, a former member creates the group only if it has kept its state and every address has responded.
+ * It doesn't wait for silent addresses if its own group has given way to another one that never added it. That group may
+ * have ended in the meantime, and creating a group then only restores the situation before the two met.
  */
 function isJoinOnly(group: GroupState): boolean {
   const { founding, lastEpoch, search, self, kept } = group;
-  if (founding.waitsForAll === true) return kept === undefined || silentAddresses(group).length > 0;
+  if (founding.isCautious === true) {
+    return kept === undefined || (!hasGivenWay(kept) && silentAddresses(group).length > 0);
+  }
   if (founding.joinOnly !== true || lastEpoch > 0) return false;
   const own = hashText(self.id);
   return ![...search.candidates.values()].some(({ listedBy }) => listedBy.includes(own));
+}
+
+/** Whether this state is from a group that has lost against another one. `switchGroup` marks it with the view 0. */
+function hasGivenWay({ view }: NonNullable<GroupState['kept']>): boolean {
+  return view === 0;
 }
 
 /**

@@ -23,7 +23,7 @@ import { noteHeard, noteSending } from './outsiders.ts';
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
 import { hasState } from '../transfer/kept-state.ts';
 import { foundGroup, dissolveGroup, continueAlone } from './lifecycle.ts';
-import { admissible, askIfGone, isOut, isCoordinator, detectRestart, coordinatorOf } from './membership.ts';
+import { askIfGone, isOut, isCoordinator, detectRestart, coordinatorOf } from './membership.ts';
 import type { PresenceState, PresenceBody } from '../protocol/messages.ts';
 import type { Stamp } from '../protocol/frames.ts';
 import type { ViewTable } from './view-table.ts';
@@ -39,11 +39,6 @@ const offerMs = 1_500;
 const commitmentMs = 2 * offerMs;
 /** A group without a majority waits this long for its members to return before it offers to end. */
 const minorityTimeoutMs = 5_000;
-/**
- * A node that has asked to join for this long is in no group. A single request proves nothing, because a partition may
- * have delayed it.
- */
-const askingMs = 1_000;
 
 /** Runs every `meetMs`. Announces this group to the next few outsiders, in round-robin order. */
 export function onMeetDeadline(group: GroupState): void {
@@ -220,12 +215,11 @@ function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose:
 /**
  * Called after all inputs of a step. The coordinator of a minority recovers the group immediately if all lost members
  * are known to have restarted. If some are unaccounted for, it waits for `recoverMs`, and recovers only if they are
- * fewer than half of the view, because otherwise they could still be running the group. In both cases, a member without
- * `expect` first waits until `addressesInDoubt` is empty.
+ * fewer than half of the view, because otherwise they could still be running the group.
  */
 export function continueAfterLoss(group: GroupState): void {
   const { table, isSettled, now, config, deadlines, meeting } = group;
-  if (table === undefined || !isSettled || !group.flush.isMinority) {
+  if (table === undefined || !isSettled || !group.flush.isMinority || !mayRecover(group)) {
     meeting.lostSince = undefined;
     meeting.lostCount = 0;
     meeting.passedAt = undefined;
@@ -235,7 +229,7 @@ export function continueAfterLoss(group: GroupState): void {
   const lost = table.view.members.filter(({ id }) => isOut(group, id));
   if (lost.length < meeting.lostCount) meeting.returnedAt = now;
   meeting.lostCount = lost.length;
-  if (!isCoordinator(group, table) || addressesInDoubt(group, table).length > 0) return;
+  if (!isCoordinator(group, table)) return;
 
   // `replaced` has the members that are known to have restarted or dropped out.
   const unaccountedCount = lost.filter(({ id }) => !group.membership.replaced.has(id)).length;
@@ -251,20 +245,6 @@ export function continueAfterLoss(group: GroupState): void {
   const ownTurnAt = meeting.passedAt === undefined ? now : meeting.passedAt + config.flushTimeoutMs;
   if (now < ownTurnAt) return deadlines.set('recover', ownTurnAt);
   continueAlone(group);
-}
-
-/**
- * Returns the addresses that keep a member without `expect` from recovering. The others may have excluded this member
- * behind a partition, and restarted one by one. Their group would still be running, and a second one would lose
- * messages with a receipt. So the node at every address that this member knows must be asking to join it. A group
- * at other addresses goes unnoticed. Only the coordinator records applicants, so other members doubt every address.
- *
- * A pair is the exception, because the other member cannot have decided a view that this member has not accepted.
- */
-export function addressesInDoubt(group: GroupState, table: ViewTable): Address[] {
-  if (group.founding.waitsForAll !== true || (table.size === 2 && group.flush.accepted === undefined)) return [];
-  const asking = admissible(group).filter(({ since, at }) => at - since >= askingMs);
-  return outsiders(group, table).filter((address) => !asking.some(({ member }) => member.address === address));
 }
 
 /**
@@ -287,8 +267,18 @@ function passRecovery(group: GroupState, table: ViewTable): boolean {
  */
 export function onRecover(group: GroupState): void {
   const { table, flush, meeting } = group;
-  if (table === undefined || !flush.isMinority) return;
+  if (table === undefined || !flush.isMinority || !mayRecover(group)) return;
   const hasComeBack = meeting.passedAt !== undefined;
   if (hasComeBack || hasState(group)) continueAlone(group);
   else if (tryRepeat(group, 'recover', group.config.flushTimeoutMs)) passRecovery(group, table);
+}
+
+/**
+ * Whether this member may continue without a majority. The others may have excluded it behind a partition, admitted new
+ * members, and then restarted one by one. Their group would still be running, and when it meets the recovered one,
+ * messages with a receipt are lost. So without `expect`, only the survivor of a pair recovers: the other member cannot
+ * have decided a view unless this member has accepted it.
+ */
+export function mayRecover({ founding, table, flush }: GroupState): boolean {
+  return founding.isCautious !== true || (table?.size === 2 && flush.accepted === undefined);
 }

@@ -334,7 +334,7 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
     if (applicant.member.address === member.address) membership.applicants.delete(id);
   }
   const confirmedAt = isConfirmation(table, message) ? now : (previous?.confirmedAt ?? -Infinity);
-  membership.applicants.set(member.id, { member, nextRequest, since: previous?.since ?? now, at: now, confirmedAt });
+  membership.applicants.set(member.id, { member, nextRequest, at: now, confirmedAt });
 }
 
 /**

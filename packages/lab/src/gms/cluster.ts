@@ -60,6 +60,7 @@ function warnIfUnexpected(error: GrpError): void {
 export class GmsMember {
   readonly group: LocalGroup;
   readonly id: NodeId;
+  #isLeaveUnconfirmed = false;
   #messages: string[] = [];
   /** A running hash of `#messages`, with which the checkers compare the states of members. */
   #digest = 0;
@@ -94,7 +95,10 @@ export class GmsMember {
       id: this.id,
       delivery,
       state,
-      onError: warnIfUnexpected,
+      onError: (error) => {
+        if (error.code === 'GMS_LEAVE_UNCONFIRMED') this.#isLeaveUnconfirmed = true;
+        warnIfUnexpected(error);
+      },
       ...(config && { config }),
     });
     this.#listen();
@@ -104,6 +108,11 @@ export class GmsMember {
   /** The messages that this member has delivered, in order, including those that it received by state transfer. */
   get row(): readonly string[] {
     return this.#messages;
+  }
+
+  /** Whether the member has left, and the others have confirmed that. */
+  get hasLeftCleanly(): boolean {
+    return this.group.status === 'left' && !this.#isLeaveUnconfirmed;
   }
 
   /**

@@ -6,11 +6,12 @@
 //
 // The first member of a view is its leader, which orders all messages. A member's status is `joined` in normal
 // operation, and `blocked` while it waits for the next view or for a majority. A member that the others have removed is
-// "excluded", and joins again by itself.
+// "excluded", and joins again by itself. A leave is "unconfirmed" if the process ends before the others have confirmed
+// it.
 //
 // The protocol only promises to recover while a majority of the view survives. Much of `GmsRun` therefore decides
 // whether another member may be taken down, so that a failed run points to a bug and not to an excess of faults.
-import type { Cancel } from '@grp/core';
+import type { Cancel, NodeId } from '@grp/core';
 import { below } from '@grp/core/internal';
 import type { Checker, World } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
@@ -28,6 +29,8 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
   readonly #armed = new Set<string>();
   /** The functions that remove the listeners added by `#disarmAtViewChange`. */
   readonly #viewChangeListeners: Cancel[] = [];
+  /** The ids of members that ended before their leave was confirmed. */
+  readonly #unconfirmed = new Set<NodeId>();
   #lastDeliveryAt = 0;
   /** The longest time in which no member delivered anything. */
   #longestGapMs = 0;
@@ -50,7 +53,8 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
   /** Crashes a member, or its whole host, and tells the checkers. Does nothing if the member has already crashed. */
   crash(name: string, kind: 'process' | 'host' = 'process'): void {
     if (this.world.state(name) === 'crashed') return;
-    const { id } = this.world.node(name);
+    const { id, hasLeftCleanly } = this.world.node(name);
+    if (this.leaving.has(name) && !hasLeftCleanly) this.#unconfirmed.add(id);
     this.#armed.delete(id);
     this.observe({ type: 'crash', at: this.world.now, node: id });
     this.world.crash(name, kind);
@@ -229,9 +233,36 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
       world.runFor(50);
       this.traffic(3);
     }
-    this.figure('settleMs', this.converge(settleMs));
+    const isWhole = (): boolean => {
+      if (world.names.length === 3) this.#releaseSurvivor();
+      this.reap();
+      return this.isWhole();
+    };
+    this.figure('settleMs', this.wait(isWhole, settleMs, 20));
     world.runFor(1_000);
     this.#hasSettled = true;
+  }
+
+  /**
+   * Does what an operator would do when a cluster of three is stuck after an unconfirmed leave.
+   *
+   * Suppose that one member is excluded while another is leaving, and the leave then ends unconfirmed. The last member
+   * has now lost the majority of its view of two. Usually, the restart of the leaver repairs that, and the run checks
+   * that it does. The exception is a survivor that has already accepted a next view (see "After a majority has crashed"
+   * in the PROTOCOL.md of gms). It reports that a restart cannot help, so this method declares the leaver dead.
+   */
+  #releaseSurvivor(): void {
+    for (const name of this.running()) {
+      const { group } = this.world.node(name);
+      if (group.status !== 'blocked' || group.view?.members.length !== 2) continue;
+      // `trouble` says in words why a member is blocked. This phrase marks the case that a restart cannot repair.
+      if (group.trouble?.includes('crashed ones can return only with the option expect') !== true) continue;
+      for (const { id } of group.view.members) {
+        if (!this.#unconfirmed.delete(id)) continue;
+        this.count('declared-dead');
+        group.down([id]);
+      }
+    }
   }
 
   override finish(): RunReport {
