@@ -118,9 +118,13 @@ test('a restarted majority waits for the survivor, and gets its state after down
   for (const name of ['a', 'new b', 'c']) expect(lists.process(name).items).toEqual(['milk']);
 });
 
-test('a restarted majority stops waiting for a survivor that has ended too', async () => {
+test('a restarted majority keeps waiting while the survivor is unreachable, so that its state is not lost', async () => {
   const lists = await withBlockedSurvivor();
-  lists.world.crash('c', 'host');
-  await lists.untilWhole(['a', 'new b']);
-  expect(await outcome(lists.world, lists.send('a', 'eggs'))).toBe('delivered');
+  const { world } = lists;
+  world.network.partition(['c']);
+  await world.run(30_000);
+  expect(await outcome(world, lists.send('a', 'eggs'))).toBe('GMS_NOT_JOINED');
+  world.network.heal();
+  await world.run(15_000);
+  expect(lists.process('c').items).toEqual(['milk']);
 });

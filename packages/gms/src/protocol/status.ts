@@ -129,7 +129,7 @@ function describeLostMembers(group: GroupState): string {
 /** Says what an operator can do so that a group that has lost its majority continues. */
 function remedyOf(group: GroupState): string {
   if (!mayRecover(group)) {
-    return 'repair the network, or restart all members, because crashed ones can return only with the option expect';
+    return 'repair the network, or restart all members and lose the state, because crashed ones can return only with the option expect';
   }
   const where = group.options.hasUniqueNames ? 'with the same names, on any host' : 'at the same addresses';
   return `repair the network, or start them again ${where}`;

@@ -192,22 +192,13 @@ export function onRefusal(group: GroupState, from: Address, reason: JoinRefusal)
  * `listersOf`), because each of them would otherwise wait for the next for ever.
  *
  * Without `expect`, a former member creates the group only if it has kept its state and every address has responded.
- * It doesn't wait for silent addresses if its own group has given way to another one that never added it. That group may
- * have ended in the meantime, and creating a group then only restores the situation before the two met.
  */
 function isJoinOnly(group: GroupState): boolean {
   const { founding, lastEpoch, search, self, kept } = group;
-  if (founding.isCautious === true) {
-    return kept === undefined || (!hasGivenWay(kept) && silentAddresses(group).length > 0);
-  }
+  if (founding.isCautious === true) return kept === undefined || silentAddresses(group).length > 0;
   if (founding.joinOnly !== true || lastEpoch > 0) return false;
   const own = hashText(self.id);
   return ![...search.candidates.values()].some(({ listedBy }) => listedBy.includes(own));
-}
-
-/** Whether this state is from a group that has lost against another one. `switchGroup` marks it with the view 0. */
-function hasGivenWay({ view }: NonNullable<GroupState['kept']>): boolean {
-  return view === 0;
 }
 
 /**

@@ -210,7 +210,7 @@ function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose:
 
 // Recovery after a majority has crashed. A restarted node is a new member without the state, so the old view will never
 // have a majority again. Once enough of the lost members are known to have restarted, one survivor continues with its
-// state as a new group, and all other nodes join it.
+// state as a new group, and all other nodes join it. Without the option `expect`, only a pair does so (`mayRecover`).
 
 /**
  * Called after all inputs of a step. The coordinator of a minority recovers the group immediately if all lost members
