@@ -1,5 +1,6 @@
 // Members that join without the option `expect` still find the other half of their group.
 import { expect, test } from 'vitest';
+import type { LocalGroup } from '../src/index.ts';
 import { Lists } from './support/lists.ts';
 import { outcome } from './support/world.ts';
 
@@ -113,7 +114,7 @@ async function withBlockedSurvivor(): Promise<Lists> {
 
 test('a restarted majority waits for the survivor, and gets its state after down()', async () => {
   const lists = await withBlockedSurvivor();
-  lists.world.node('c').down(['a', 'b']);
+  (lists.world.node('c') as LocalGroup).down(['a', 'b']);
   await lists.untilWhole(['a', 'new b', 'c']);
   for (const name of ['a', 'new b', 'c']) expect(lists.process(name).items).toEqual(['milk']);
 });
