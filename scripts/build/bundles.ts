@@ -44,7 +44,7 @@ export async function bundlePackage(folder: string, to: string, apart: readonly 
   writeFileSync(join(to, 'LICENSES.txt'), collectLicences(metafile));
 }
 
-/** Copies what a built script uses of other packages into the script. Its own chunks stay separate files. */
+/** Copies what a built script uses of libraries into the script. Its own chunks and our packages stay separate. */
 export async function inlinePackages(file: string): Promise<void> {
   await build({
     ...compact,
@@ -52,6 +52,7 @@ export async function inlinePackages(file: string): Promise<void> {
     outfile: file,
     allowOverwrite: true,
     bundle: true,
+    external: ['@grp/*'],
     plugins: [
       {
         name: 'keep-chunks',
