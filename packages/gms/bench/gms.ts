@@ -87,7 +87,11 @@ async function measureReceipts(members: number, calling: Members['turn'], postin
     const sides = { grp: () => calling({ ...cell, awaitsReceipts: true }), post: () => posting(cell) };
     await inTurns(window === 1 ? 1 : Math.ceil(members / 2), sides);
     const turns = await inTurns(plan.turns, sides);
-    faults.push(...Object.values(turns).flat().flatMap((turn) => turn.faults));
+    faults.push(
+      ...Object.values(turns)
+        .flat()
+        .flatMap((turn) => turn.faults),
+    );
     const what = `Group of ${members}: multicast of 100 bytes with a receipt, ${window} in flight`;
     table.push(figureOf({ what, unit: '/s' }, turns, ({ perSecond }) => perSecond));
   }
