@@ -1,5 +1,6 @@
 import { create, fromBinary, toBinary, type DescMessage, type MessageInitShape } from '@bufbuild/protobuf';
 import { systemClock, type Address } from '@grp/core';
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { Client, credentials, Metadata, status, type ClientDuplexStream } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../src/bytes.ts';
@@ -285,6 +286,44 @@ test('the health service tells whether the server serves', async () => {
   expect(await check(await open({}, { cluster: { ...aloneInCluster, status: () => undefined } }))).toEqual(
     Buffer.of(8, 2),
   );
+});
+
+test('a watch of the health service follows the server without other calls', async () => {
+  let isServing = false;
+  const cluster = { ...aloneInCluster, status: () => (isServing ? aloneInCluster.status() : undefined) };
+  const clock = new ManualClock();
+  const client = await open({}, { cluster, clock });
+  const call = client.makeServerStreamRequest('/grpc.health.v1.Health/Watch', same, same, Buffer.alloc(0));
+  const seen: unknown[] = [];
+  call.on('data', (response: Buffer) => seen.push(response[1])).on('error', () => {});
+  onTestFinished(() => call.cancel());
+  await expect.poll(() => seen).toEqual([2]);
+
+  // A state that stays the same is not sent again.
+  for (isServing of [false, true, true, false]) await clock.advance(500);
+  await expect.poll(() => seen).toEqual([2, 1, 2]);
+  isServing = true;
+  await clock.advance(500);
+  await expect.poll(() => seen).toEqual([2, 1, 2, 1]);
+});
+
+test.each([
+  [1, status.OK],
+  [2, status.INTERNAL],
+])('a snapshot call with %i requests starts one backup, and ends with the status %i', async (count, code) => {
+  let backups = 0;
+  async function* backup() {
+    backups++;
+    yield Buffer.alloc(1);
+    if (count > 1) await ended; // The call must still be open when the second request arrives.
+  }
+  const client = await open({}, { cluster: { ...aloneInCluster, backup } });
+  const call = client.makeBidiStreamRequest('/etcdserverpb.Maintenance/Snapshot', same, same);
+  const ended: Promise<unknown> = new Promise((resolve) => call.on('status', resolve).on('error', () => {}));
+  for (let sent = 0; sent < count; sent++) call.write(Buffer.alloc(0));
+  call.end().resume();
+  expect(await ended).toMatchObject({ code });
+  expect(backups).toBe(1);
 });
 
 /** Sends JSON over HTTP/1.1, as Patroni and etcd3gw do. */

@@ -14,17 +14,21 @@ const checkIntervalMs: Millis = 500;
 export class LeaderCheck {
   readonly #clock: Clock;
   readonly #hasLeader: () => boolean;
+  readonly #onCheck: () => void;
   readonly #streams = new Map<GrpcCall, Limit>();
   #leaderSeenAt: Millis = -Infinity;
   #cancelTimer: Cancel = () => {};
 
-  constructor(clock: Clock, hasLeader: () => boolean) {
+  /** @param onCheck called at each periodic check */
+  constructor(clock: Clock, hasLeader: () => boolean, onCheck: () => void) {
     this.#clock = clock;
     this.#hasLeader = hasLeader;
+    this.#onCheck = onCheck;
   }
 
   /** Checks the streams now, and then periodically until `stop`. */
   start(): void {
+    this.#onCheck();
     const outageMs = this.measureOutage();
     for (const [call, { afterMs, status }] of this.#streams) {
       if (outageMs >= afterMs) call.end(status);

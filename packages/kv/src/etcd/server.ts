@@ -40,6 +40,7 @@ import {
   GrpcServer,
   Health,
   serveUnary,
+  status,
   StatusError,
   type CallHandlers,
   type GrpcCall,
@@ -155,6 +156,7 @@ export class EtcdServer {
   /** The handlers that the gateway can call, by gRPC path. They do not check tokens themselves. */
   readonly #unary = new Map<string, UnaryCall>();
   readonly #leaderCheck: LeaderCheck;
+  readonly #health = new Health([]);
   #isClosed = false;
   /** Created on first use, because the member's id is not known while the server is starting. */
   #responses: Responses | undefined;
@@ -172,7 +174,11 @@ export class EtcdServer {
     this.#logger = guardedLogger(logger);
     const scheme = (listener?.isSecure ?? tls !== undefined) ? 'https' : 'http';
     this.#parts = { service, cluster, tokens, scheme };
-    this.#leaderCheck = new LeaderCheck(clock, () => this.#hasLeader());
+    this.#leaderCheck = new LeaderCheck(
+      clock,
+      () => this.#hasLeader(),
+      () => this.#refreshHealth(),
+    );
 
     // The gRPC server and its gateway look up handlers in maps that are filled below.
     this.#server = new GrpcServer({
@@ -186,7 +192,7 @@ export class EtcdServer {
       http1: this.#newGateway(),
     });
     this.#serveUnaryMethods();
-    this.#serveHealth(cluster);
+    this.#serveHealth();
     this.#serveStreams();
   }
 
@@ -244,15 +250,19 @@ export class EtcdServer {
     );
   }
 
-  /** Registers gRPC's standard health service, whose status is refreshed at the start of each of its calls. */
-  #serveHealth(cluster: EtcdCluster): void {
-    const health = new Health([]);
-    for (const [path, method] of health.methods) {
+  /** Registers gRPC's standard health service. */
+  #serveHealth(): void {
+    for (const [path, method] of this.#health.methods) {
       this.#methods.set(path, (call) => {
-        health.set(cluster.status() !== undefined);
+        this.#refreshHealth();
         return method(call);
       });
     }
+  }
+
+  /** Runs at the start of each health call, and with each leader check so that open `Watch` calls see changes. */
+  #refreshHealth(): void {
+    this.#health.set(this.#options.cluster.status() !== undefined);
   }
 
   /** Registers the streaming methods. */
@@ -329,6 +339,7 @@ export class EtcdServer {
     this.#admitStream(call);
     const clientGone = new AbortController();
     let resume = (): void => {};
+    let hasRequest = false;
     const respond = async (request: Buffer): Promise<void> => {
       for await (const response of handler(request, clientGone.signal)) {
         if (call.isOver) return;
@@ -338,7 +349,11 @@ export class EtcdServer {
       call.end();
     };
     return {
-      onMessage: (request) => void respond(request).catch((cause: unknown) => call.fail(cause)),
+      onMessage: (request) => {
+        if (hasRequest) throw new StatusError({ code: status.INTERNAL, details: 'the call has more than one request' });
+        hasRequest = true;
+        respond(request).catch((cause: unknown) => call.fail(cause));
+      },
       onDrain: () => resume(),
       onClose: () => {
         clientGone.abort();
