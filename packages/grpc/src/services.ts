@@ -60,7 +60,7 @@ export class Health {
 
   /** Sets whether the server is serving. If the state changes, clients that are watching it are notified. */
   set(isServing: boolean): void {
-    checkValue('health.set', 'isServing', isServing ?? false, is.boolean);
+    checkValue('health.set', 'isServing', isServing, is.boolean);
     if (isServing === this.#isServing) return;
     this.#isServing = isServing;
     for (const notify of this.#watching) notify();

@@ -206,6 +206,7 @@ test('health follows what the server says, for each service and for all', async 
   watch.on('data', (response: Buffer) => seen.push(response[1] ?? 0));
   watch.on('error', () => {});
   await expect.poll(() => seen).toEqual([2]);
+  expect(() => health.set(undefined as never)).toThrow(expect.objectContaining({ code: 'ARGUMENT_INVALID' }));
   health.set(true);
   await expect.poll(() => seen).toEqual([2, 1]);
   for (const name of ['', 'test.Test']) {
