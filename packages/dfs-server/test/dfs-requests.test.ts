@@ -1,3 +1,4 @@
+import type { MetaRequest } from '@grp/dfs';
 import { checkQuery, parseSwitch, parseWhole } from '@grp/host/internal';
 import { expect, test } from 'vitest';
 import { filesPath, nameInUrl } from '../src/http/file-names.ts';
@@ -117,4 +118,18 @@ test('a check of all servers names those that it could not ask', async () => {
 test('an idle repair says how many servers can hold replicas', () => {
   const state = { idle: true, copyBytesDone: 0, servers: [{ up: true }, { up: true }, { up: false }] };
   expect(repairText(state as never, { table: () => '' } as never)).toContain('as far as 2 running file servers can');
+});
+
+test.each([3, 1_000, 1_001])('stat counts all %i versions of a file', async (count) => {
+  const { app, part } = fileApi();
+  const manifest = { name: 'a', version: count, bytes: 1, sha256: '', at: 0, blob: 'b', replicas: 1, holders: [] };
+  const request = async (asked: MetaRequest) =>
+    asked.kind === 'versions'
+      ? { kind: 'versions-listed', versions: Array.from({ length: Math.min(count, asked.limit) }, () => manifest) }
+      : { kind: 'found', manifest };
+  Object.assign(part.client, { request });
+  Object.assign(part.group, { server: { read: async (query: () => unknown) => query() } });
+  Object.assign(part.meta.state, { files: { countOf: () => count } });
+  const response = await app.inject({ method: 'GET', url: '/v1/dfs/stat?name=a' });
+  expect(response.json()).toMatchObject({ versions: count });
 });

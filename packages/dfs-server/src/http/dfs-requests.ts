@@ -201,6 +201,9 @@ export class DfsRequests {
       this.#ask({ kind: 'versions', name, limit: versionsMax }, 'versions-listed', options),
     ]);
     const { group, meta } = this.#part;
+    // A full page may not be the whole history, so count the versions in this node's replica of the metadata instead.
+    const countAll = (): number => meta.state.files.countOf(name);
+    const count = versions.length < versionsMax ? versions.length : await readCurrent(group, this.#clock, countAll);
     const parts = manifest.parts && (await readCurrent(group, this.#clock, () => partsOf(manifest, meta)));
     const blobs = [{ ...manifest, blob: manifest.blob as string }, ...(parts ?? [])];
     const { replicas, replicasLive } = await replicaStates(this.#part, blobs, { verify, signal: options.signal });
@@ -212,7 +215,7 @@ export class DfsRequests {
       bytes,
       sha256,
       at: isoTime(at),
-      versions: versions.length,
+      versions: count,
       replicasWanted,
       underReplicated: replicasLive < replicasWanted,
       replicas,
