@@ -234,7 +234,10 @@ export async function* savedVersions(
  * Like `savedVersions`, but also yields the versions that a `file` record lists and a gap has swallowed. Reading their
  * content throws `Discarded`.
  */
-export async function* listedVersions(pieces: AsyncIterator<Piece>, reading: Reading): AsyncGenerator<SavedVersion> {
+export async function* listedVersions(
+  pieces: AsyncIterator<Piece>,
+  reading: Omit<Reading, 'onFile'>,
+): AsyncGenerator<SavedVersion> {
   /** The listed versions that have not been yielded yet, in the order of the backup. */
   const listed: Pick<SavedVersion, 'file' | 'facts'>[] = [];
   const onFile = (file: FileFacts): void => void listed.push(...file.versions.map((facts) => ({ file, facts })));
