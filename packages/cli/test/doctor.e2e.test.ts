@@ -9,7 +9,10 @@ import type { AddressInfo } from 'node:net';
 import { createNode } from '@grp/node';
 import { afterEach, expect, test } from 'vitest';
 import { cert, key } from '@grp/testkit/certificate';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { checkPorts } from '../src/commands/doctor/network.ts';
 import { checkPeer, checkSkew } from '../src/commands/doctor/peer.ts';
+import { grp } from './support/run.ts';
 
 const open: (Server | Socket)[] = [];
 afterEach(() => {
@@ -52,6 +55,22 @@ test('without HTTP clocks are not compared', async () => {
     status: 'ok',
     message: expect.stringContaining('not'),
   });
+});
+
+test('the clock is not compared if the port of a peer leaves no room for an HTTP API', async () => {
+  expect(await checkSkew('127.0.0.1', 65_529, 2_000)).toMatchObject({
+    status: 'ok',
+    message: expect.stringContaining('not compared'),
+  });
+});
+
+test('a base port that leaves no room for the other ports is a problem', async () => {
+  const flags = ['--bind', '127.0.0.1:65529', '--data-dir', await temporaryFolder(), '--json'];
+  const { code, lines } = await grp('doctor', ...flags);
+  const finding = { check: 'ports', status: 'problem', message: expect.stringContaining('no room') };
+  expect(lines).toMatchObject([{ checks: expect.arrayContaining([expect.objectContaining(finding)]) }]);
+  expect(code).toBe(1);
+  expect((await checkPorts('127.0.0.1', 65_528)).status).not.toBe('problem');
 });
 
 test.each([undefined, 'staging'])(

@@ -228,9 +228,10 @@ function nodeQueryFailed(cause: unknown, flags: GlobalFlags): NodeCheck {
 /**
  * Checks a running node and its cluster. Without `--node`, it looks for a node on this machine whose base port is
  * `port`, and whose HTTP API therefore listens on `port + 7`. Port 0 means any free ports, so no node can be found.
+ * Nor can a node run if `port + 7` is not a valid port, which `checkPorts` reports.
  */
 async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Promise<NodeCheck> {
-  if (flags.node === undefined && port === 0) return { findings: [] };
+  if (flags.node === undefined && (port === 0 || port + 7 > 65_535)) return { findings: [] };
   const node = flags.node ?? `127.0.0.1:${port + 7}`;
   const client = await grp.client({ ...flags, node }, 1_000);
   let status: NodeStatusDocument;

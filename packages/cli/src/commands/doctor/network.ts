@@ -138,6 +138,13 @@ export async function checkPorts(
   node?: { readonly name: string; readonly ports: readonly number[] },
 ): Promise<Finding> {
   if (base === 0) return ok('ports', 'Port 0 takes free ports.');
+  if (base + portsPerNode - 1 > 65_535) {
+    return problem(
+      'ports',
+      `The base port ${base} leaves no room for the ${portsPerNode} ports of a node, because ports end at 65535.`,
+      `Choose a lower base port: --bind ${formatAddress(host, 7_946)}`,
+    );
+  }
   // Search the whole range, because the node may not run the role that listens on the base port itself.
   const used = node?.ports.find((port) => port >= base && port < base + portsPerNode);
   if (node !== undefined && used !== undefined) {

@@ -257,6 +257,12 @@ const skewMsMax = 2_000;
  * Compares the peer's clock with ours, using the `Date` header of its HTTP API. An unreachable API is not a problem.
  */
 export async function checkSkew(host: string, swimPort: number, timeoutMs: number): Promise<Finding> {
+  if (swimPort + httpOffset > 65_535) {
+    return ok(
+      'clock-skew',
+      `Port ${swimPort} leaves no room for an HTTP API, so the clock of ${host} is not compared.`,
+    );
+  }
   const where = formatAddress(host, swimPort + httpOffset);
   const response = (await fetchDate(`http://${where}`, timeoutMs)) ?? (await fetchDate(`https://${where}`, timeoutMs));
   if (response === undefined) {
