@@ -53,7 +53,7 @@ function browser() {
     await expect.poll(() => page.session.value).toMatchObject({ name: 'ann' });
     return page;
   };
-  return { node, open, openAsAnn };
+  return { node, storage, open, openAsAnn };
 }
 
 test('a page whose session has ended elsewhere shows nothing more, and loads again', async () => {
@@ -90,6 +90,16 @@ test.each([{ isAway: true }, { hasMajority: false }])(
     await expect.poll(() => page.restart, { timeout: 5_000 }).toHaveBeenCalledOnce();
   },
 );
+
+test('a logout that the page of 0.9.0 has left pending is completed, and only once', async () => {
+  const { node, storage, open, openAsAnn } = browser();
+  storage.set('grp-logout', 'wanted');
+  const page = open();
+  await expect.poll(() => page.session.value).toBeNull();
+  expect(node.account).toBeNull();
+  node.account = 'ann';
+  await openAsAnn();
+});
 
 test('without a majority, the page does not take its reader for logged out', async () => {
   const { node, open } = browser();

@@ -11,7 +11,7 @@
 //   lost its majority. The page then waits.
 import { effect, signal, type ReadonlySignal } from '@preact/signals';
 import { isThere } from '../browser.ts';
-import { beginLogout, carriedTicket, finishLogout, isLogoutPending } from './logout.ts';
+import { adoptFormerLogout, beginLogout, carriedTicket, finishLogout, isLogoutPending } from './logout.ts';
 import { ask, away, pause, type ApiError, type RequestOptions } from './requests.ts';
 
 export interface Session {
@@ -116,6 +116,7 @@ export function createSession(page: SessionPage) {
     adopt(await askAndWatch<Session>(path, { method: 'POST', body }));
   }
 
+  adoptFormerLogout();
   probeWhileAway(awaySince, refresh);
   void refresh();
 
