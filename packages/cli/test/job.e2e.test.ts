@@ -177,8 +177,16 @@ test.each([
   expect(await loseRun(name, input, ...flags)).toEqual([0, `${input ?? ''}end\n`, expect.any(String)]);
 });
 
-test('a job leaves the input of an enclosing loop alone', async () => {
-  expect(await crontab('seq 2 | while read n; do job loop$n -- echo $n; done')).toBe('1\n2\n');
+test.each(['last', 'all'])('a job leaves the input of an enclosing loop alone (--missed %s)', async (missed) => {
+  const job = `job loop-${missed}$n --missed ${missed} -- echo $n`;
+  expect(await crontab(`seq 2 | while read n; do ${job}; done`)).toBe('1\n2\n');
+});
+
+test('each missed run that is made up gets the whole of a piped input', async () => {
+  const flags = `--cron 'every 1 second' --missed all --node ${http}`;
+  const job = `${grpCommand.map(shellWord).join(' ')} job once behind ${flags} --`;
+  const output = await crontab(`${job} true; sleep 2; echo input | ${job} sh -c 'echo "got $(cat)"'`);
+  expect(output).toMatch(/^(got input\n){2,}$/);
 });
 
 test('a command waits for its reader, and fails if the reader goes away', async () => {

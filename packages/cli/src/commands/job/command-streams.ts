@@ -7,9 +7,10 @@
 // `OwnStreams` is for `grp job once`, whose command must read and write the same bytes as it would without grp:
 // - If our output is a regular file, the command writes to it directly, and we read the tail back afterwards.
 // - Otherwise, the command writes to a pipe. We keep the tail of what passes through, and relay it to our own output.
-// - The command inherits our stdin. If that is a pipe and the job has retries, saved-input.ts relays it instead, and
-//   keeps a copy, so that each attempt can read it from the start. Without retries, we don't touch the pipe, because
-//   an enclosing `while read` loop may need it. This host then cannot repeat a run that it has lost.
+// - The command inherits our stdin. If that is a pipe, and the job has retries or is making up missed runs,
+//   saved-input.ts relays it instead, and keeps a copy, so that each attempt can read it from the start. Otherwise, we
+//   don't touch the pipe, because an enclosing `while read` loop may need it. This host then cannot repeat a run that
+//   it has lost.
 //
 // `loggedStreams` is for jobs that a node runs. Their commands get no input, and their output goes to the node's log.
 //
@@ -63,16 +64,17 @@ const lingerBytes = 2 ** 21;
 /** An unfinished line is logged as soon as it is longer than this, instead of being buffered until it ends. */
 const lineMax = 1_000;
 
-/** Connects a command to the streams of this process. One instance serves all attempts of a run on this host. */
+/** Connects a command to the streams of this process. One instance serves all attempts on this host. */
 export class OwnStreams {
-  readonly #hasRetries: boolean;
+  readonly #copiesPipe: boolean;
   /** The descriptor that was opened for the latest attempt's input. The next attempt closes it. */
   #reopened: number | undefined;
   #saved: SavedInput | undefined;
   #isFirst = true;
 
-  constructor({ hasRetries }: { readonly hasRetries: boolean }) {
-    this.#hasRetries = hasRetries;
+  /** `copiesPipe` says whether to keep a copy of a piped input, because further attempts are expected. */
+  constructor({ copiesPipe }: { readonly copiesPipe: boolean }) {
+    this.#copiesPipe = copiesPipe;
   }
 
   /**
@@ -80,7 +82,7 @@ export class OwnStreams {
    * how much it has read, or even whether the pipe was empty.
    */
   get canRepeat(): boolean {
-    return this.#hasRetries || !isInputPipe();
+    return this.#copiesPipe || !isInputPipe();
   }
 
   /**
@@ -97,10 +99,10 @@ export class OwnStreams {
 
   /**
    * Returns the command's stdin. The first attempt inherits ours, and a file is reopened for each retry, so that it is
-   * read from the start. A pipe can be read only once, so if there are retries, all attempts read it through a copy.
+   * read from the start. A pipe can be read only once, so with `copiesPipe`, all attempts read it through a copy.
    */
   async #openInput(signal: AbortSignal): Promise<CommandInput> {
-    if (this.#hasRetries && isPosix && isInputPipe()) {
+    if (this.#copiesPipe && isPosix && isInputPipe()) {
       this.#saved ??= new SavedInput();
       return this.#saved.open(signal);
     }

@@ -13,7 +13,7 @@
 // `GRP_*` variable or the file in `GRP_CONFIG`. The user is warned of such a value for a flag in `selects`.
 import { usageError } from '../../frame/errors.ts';
 import { GrpError } from '@grp/core';
-import type { JobContext, JobRun, JobStatus } from '@grp/jobs';
+import type { JobContext, JobRun, JobStatus, JobStore } from '@grp/jobs';
 import { command } from '../../frame/base.ts';
 import { CommandFailure, jobFlags, jobOptions, runJobCommand } from './command-job.ts';
 import { OwnStreams } from './command-streams.ts';
@@ -153,17 +153,18 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       const warn = (text: string): void => void process.stderr.write(`grp: ${text}\n`);
       const hook =
         flags.hook === undefined ? undefined : new Hook(flags.hook, { pausesMs: hookPausesMs, onFailure: warn });
-      const streams = new OwnStreams({ hasRetries: (flags.retries ?? 0) > 0 });
+      /** The command's streams, once this host has begun an attempt. */
+      let streams: OwnStreams | undefined;
       /** The outcome of the last attempt on this host, if there was one. It decides the exit code. */
       let attempt: { readonly failure?: unknown } | undefined;
-      /** The number of the run that the last attempt belonged to. */
-      let begunRun: number | undefined;
       /** Aborts if this host must leave the run to another, because it no longer has the command's input. */
       const handBack = new AbortController();
-      const work = async (context: JobContext): Promise<string> => {
-        if (context.run.number === begunRun && !streams.canRepeat) handBack.abort(inputGone(name));
+      const work = async (kv: JobStore, context: JobContext): Promise<string> => {
+        if (streams?.canRepeat === false) handBack.abort(inputGone(name));
         handBack.signal.throwIfAborted();
-        begunRun = context.run.number;
+        streams ??= new OwnStreams({
+          copiesPipe: (flags.retries ?? 0) > 0 || (flags.missed === 'all' && (await isNextRunDue(kv, context))),
+        });
         attempt = {};
         try {
           return await runJobCommand(words, context, await streams.open(context.signal));
@@ -192,7 +193,7 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
         // Closing records the attempt as stopped instead of failed, so that another host repeats the run.
         handBack.signal.addEventListener('abort', () => void jobs.close());
         try {
-          return await jobs.once(name, options, work);
+          return await jobs.once(name, options, (context) => work(kv, context));
         } finally {
           await jobs.close();
         }
@@ -309,6 +310,18 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
     'is removed',
   ),
 };
+
+/**
+ * Whether another run is already due after the one that is beginning, as when missed runs are made up. Returns true if
+ * the store does not respond, because a needless copy of the input does less harm than a missing one.
+ */
+async function isNextRunDue(store: JobStore, { run, signal }: JobContext): Promise<boolean> {
+  const { listJobs } = await import('@grp/jobs');
+  return listJobs(store, { signal }).then(
+    (jobs) => jobs.some(({ name, next = Infinity }) => name === run.name && next <= Date.now()),
+    () => true,
+  );
+}
 
 function inputGone(name: string): GrpError {
   return new GrpError({

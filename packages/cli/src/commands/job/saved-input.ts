@@ -1,4 +1,4 @@
-// Gives each attempt of `grp job once --retries` the whole input, although our stdin is a pipe that can be read only once.
+// Gives each attempt of `grp job once` the whole input, although our stdin is a pipe that can be read only once.
 //
 // The command reads from a pipe that we feed, first with what earlier attempts have got, and then with the rest of our
 // stdin. Whatever we read from stdin is also appended to a temporary file, whose size only the free space limits. We
