@@ -497,7 +497,7 @@ export const logNotes: Readonly<Record<string, Note>> = {
   'tracker.damage': ['Check the disk, and read the hint. If the tracker has written the file again, nothing is lost.'],
   'tracker.entry-refused': [
     "What the entry described is missing from the tracker's state.",
-    'Check the channel, ban or role that the key names, and set it again if necessary.',
+    'If the key names a channel, nobody can use that name until you run `grp tracker drop`. Then create the channel again, with its rules, bans and roles.',
   ],
   'tracker.fault': [
     'A node stops with its tracker.',

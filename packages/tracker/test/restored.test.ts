@@ -9,7 +9,7 @@ import { trackerConfig } from '../src/index.ts';
 import { TrackerMachine } from '../src/server/machine.ts';
 import type { Input } from '../src/server/state.ts';
 import { helloDomain } from '../src/succession.ts';
-import { decodeCommand } from '../src/wire/messages.ts';
+import { decodeCommand, type Command } from '../src/wire/messages.ts';
 import { crypto, signerOf } from './support/world.ts';
 
 type Line = Record<string, unknown>;
@@ -83,6 +83,11 @@ class Replica {
     const lines = this.#step({ type: 'line', connection: nicks.indexOf(nick), decoded });
     this.now += 100; // until the next view is due
     return [...lines, ...this.#step()].find((line) => line['re'] === id) ?? expect.fail('no response');
+  }
+
+  /** Runs a command as the administrator. */
+  execute(command: Command): void {
+    this.#step({ type: 'local', caller: { resolve() {}, reject() {} }, command });
   }
 
   /** Stores the running time, of which a crash may lose some minutes. */
@@ -172,4 +177,21 @@ test('a session that was out of one of its groups keeps the others through two r
   third.connect('ann', welcome);
   const members = [...third.entries.keys()].filter((key) => key.startsWith('member/'));
   expect(members.toSorted()).toEqual([`member/coffee/${id}`, `member/tea/${id}`]);
+});
+
+test('a group whose entry is invalid cannot be taken over, until the administrator drops it', () => {
+  const first = new Replica();
+  first.connect('ann');
+  const join = { do: 'join', group: 'Tea', create: true };
+  first.ask('ann', { ...join, access: 'invite' });
+  first.entries.set('group/tea', { ...(first.entries.get('group/tea') as Line), access: 'unheard of' });
+
+  const second = new Replica(first);
+  second.connect('Bob');
+  expect(second.ask('Bob', { do: 'drop', group: 'Tea' })).toHaveProperty('error');
+  expect(second.ask('Bob', join)).toMatchObject({ error: { code: 'TRACKER_GROUP_TAKEN' } });
+
+  second.execute({ do: 'drop', group: 'Tea' });
+  expect(new Replica(second).machine.refusedKeys).toEqual([]);
+  expect(second.ask('Bob', join)).not.toHaveProperty('error');
 });

@@ -330,7 +330,17 @@ export function restore(tracker: TrackerState, entries: ReadonlyMap<string, unkn
     return metrics !== undefined;
   });
   for (const group of groups.values()) finishRemovals(tracker, group);
+  noteUnreadableGroups(tracker, refused);
   return refused;
+}
+
+/** Fills `unreadableGroups` from the keys of the skipped entries. */
+function noteUnreadableGroups({ unreadableGroups }: TrackerState, refused: readonly string[]): void {
+  for (const key of refused.filter((one) => one.startsWith('group/'))) {
+    const folded = key.slice('group/'.length);
+    const members = refused.filter((one) => one.startsWith(`member/${folded}/`));
+    unreadableGroups.set(folded, [key, viewKey(folded), totalsKey(folded), ...members]);
+  }
 }
 
 function groupOf(folded: string, read: ValueOf<typeof groupShape>, stampOf: ReturnType<typeof restoreRunTime>): Group {

@@ -92,6 +92,11 @@ export class TrackerState {
   readonly nicks = new Map<string, Nick>();
   /** The groups, by folded name. */
   readonly groups = new Map<string, Group>();
+  /**
+   * The groups whose journal entry is invalid, by folded name, each with the journal keys that it has left behind.
+   * Their bans and access rules are unknown, so nobody may create them again until an administrator has dropped them.
+   */
+  readonly unreadableGroups = new Map<string, readonly string[]>();
   /** Why former members are no longer in their groups, by journal key, oldest first. */
   readonly departures = new Map<string, Departure>();
   /**
