@@ -115,10 +115,14 @@ export function hostAddresses({ interfaces }: Pick<HostFacts, 'interfaces'> = sy
   );
 }
 
+/** Returns the IP addresses of all interfaces, including loopback, or none if a sandbox forbids the query. */
+export function interfaceAddresses(): readonly string[] {
+  return Object.values(systemInterfaces()).flatMap((link = []) => link.map(({ address }) => address));
+}
+
 /** Whether this IP address belongs to this host. */
 export function isOwnHost(host: string): boolean {
-  const own = Object.values(systemInterfaces()).flatMap((addresses) => addresses ?? []);
-  return isLoopback(host) || own.some(({ address }) => address === canonicalHost(host.replace(/%.*/, '')));
+  return isLoopback(host) || interfaceAddresses().some((address) => address === canonicalHost(host.replace(/%.*/, '')));
 }
 
 /**

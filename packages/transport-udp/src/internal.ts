@@ -3,6 +3,7 @@ export { allowList, Endpoints, isWildcard } from './endpoints.ts';
 export {
   chooseHostAddress,
   hostAddresses,
+  interfaceAddresses,
   isBridge,
   isInNetwork,
   isOwnHost,

@@ -1,10 +1,11 @@
 // The certificates that a node derives from its cluster keys. For each installed key, the node has that key's authority
 // and a server certificate from it. They follow the keyring, so a rotation needs no restart. Nothing is stored.
 import { isIP } from 'node:net';
-import { hostname, networkInterfaces } from 'node:os';
+import { hostname } from 'node:os';
 import { loadDerivation, type Authority, type Credentials } from '@grp/certificates/internal';
 import type { Cancel, Keyring } from '@grp/core';
 import { hexOf } from '@grp/core/internal';
+import { interfaceAddresses } from '@grp/transport-udp/internal';
 
 /** The authority of one cluster key, and the certificate that it has issued to this node. */
 export interface Derived {
@@ -74,12 +75,4 @@ export class DerivedCertificates {
 
 function machineHosts(): readonly string[] {
   return ['localhost', '127.0.0.1', '::1', hostname(), ...interfaceAddresses()];
-}
-
-function interfaceAddresses(): readonly string[] {
-  try {
-    return Object.values(networkInterfaces()).flatMap((link = []) => link.map(({ address }) => address));
-  } catch {
-    return []; // A sandbox may forbid the call. The addresses in the node's options are still certified.
-  }
 }

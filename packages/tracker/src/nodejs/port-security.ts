@@ -1,10 +1,10 @@
 // Decides which certificate the port of `openTracker` presents, and who may connect without TLS. These are the rules of
 // a node's ports for clients, for a tracker that runs without a node.
-import { hostname, networkInterfaces } from 'node:os';
+import { hostname } from 'node:os';
 import { authorityOf, serverNameOf } from '@grp/certificates/internal';
 import { checkValue, is, isInsecure, isLoopback, parseAddress, requireProtection } from '@grp/core/internal';
 import type { Network } from '@grp/transport-udp';
-import { isWildcard, keyringOf } from '@grp/transport-udp/internal';
+import { interfaceAddresses, isWildcard, keyringOf } from '@grp/transport-udp/internal';
 import { serverContext, type ServerSide, type TlsServerOptions } from './tls-streams.ts';
 
 interface PortOptions {
@@ -54,6 +54,5 @@ export async function portSecurity(
 /** Returns the names and addresses at which clients can reach the tracker. */
 function hostsOf({ self, bound }: Pick<Network, 'self' | 'bound'>): readonly string[] {
   const { host } = parseAddress(bound);
-  const all = Object.values(networkInterfaces()).flatMap((entries = []) => entries.map(({ address }) => address));
-  return ['localhost', hostname(), parseAddress(self).host, ...(isWildcard(host) ? all : [host])];
+  return ['localhost', hostname(), parseAddress(self).host, ...(isWildcard(host) ? interfaceAddresses() : [host])];
 }
