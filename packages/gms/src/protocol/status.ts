@@ -129,7 +129,8 @@ function describeLostMembers(group: GroupState): string {
 /** Says what an operator can do so that a group that has lost its majority continues. */
 function remedyOf(group: GroupState): string {
   if (!mayRecover(group)) {
-    return 'repair the network, or restart all members and lose the state, because crashed ones can return only with the option expect';
+    // The console shows this text without `downAdvice`, and the lab matches its last clause.
+    return 'repair the network, or declare them dead if they have crashed, which keeps the state, or else restart all members and lose it, because crashed ones can return only with the option expect';
   }
   const where = group.options.hasUniqueNames ? 'with the same names, on any host' : 'at the same addresses';
   return `repair the network, or start them again ${where}`;
