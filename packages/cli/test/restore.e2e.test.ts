@@ -10,7 +10,6 @@ import { restoreGroups } from '@grp/host/internal/recovery';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { s3Api } from '@grp/node/api';
 import { roleDefinitions } from '@grp/node/internal';
-import { freeAddress } from '@grp/testkit/free-ports';
 import { isLong } from '@grp/testkit/long';
 import { TestClient } from '@grp/testkit/s3-client';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
@@ -27,8 +26,7 @@ const testMs = 240_000;
 async function open(dataDir: string, options: Partial<NodeOptions> = {}): Promise<Node> {
   const free = { bind: '127.0.0.1:0', http: '127.0.0.1:0', preset: 'local', name: 'a' } as const;
   const roles = options.roles ?? ['kv', 'dfs'];
-  // The S3 port opens only when the node has joined its store. With port 0, another test could take it until then.
-  const files = roles.includes('dfs') ? { s3: await freeAddress(), dfsReplicas: 1 } : {};
+  const files = roles.includes('dfs') ? { s3: '127.0.0.1:0', dfsReplicas: 1 } : {};
   const node = await createNode({ ...free, ...files, roles, dataDir, ...options });
   onTestFinished(() => node.stop({ leave: false }));
   await node.start();

@@ -102,7 +102,7 @@ const metaCacheBytes = 1_048_576;
 
 /** The port for S3 clients is `checked` until the node has first joined the store. */
 type S3Port =
-  | { readonly phase: 'checked'; readonly listen: () => Promise<number> }
+  | { readonly phase: 'checked'; readonly listen: () => Promise<number>; readonly release: () => void }
   | { readonly phase: 'opening'; readonly listening: Promise<number> }
   | { readonly phase: 'open' };
 
@@ -248,7 +248,8 @@ export class DfsPart {
    * requests. Returns undefined if this node does not serve S3.
    *
    * The port is closed again until this node has joined the store. In the meantime, clients that use one DNS name for
-   * all nodes connect to another node.
+   * all nodes connect to another node. But a port that the system has chosen (port 0) stays bound, and drops all
+   * connections. Otherwise, the system could give it to another socket, and the node would fail when it joins.
    * @throws GrpError NODE_PORT_IN_USE, NODE_ADDRESS_UNUSABLE
    */
   async checkS3(): Promise<{ readonly endpoints: Endpoints; summary(): S3Summary } | undefined> {
@@ -257,13 +258,21 @@ export class DfsPart {
     const { s3: server } = this;
     if (at === undefined || server === undefined) return undefined;
 
-    const probe = createServer().listen(at.port, at.host);
+    const probe = createServer((socket) => socket.destroy()).listen({ ...at, exclusive: true });
     await once(probe, 'listening').catch((cause: unknown) => {
       throw listenError(cause, at);
     });
     const { port } = probe.address() as AddressInfo;
-    await new Promise((resolve) => probe.close(resolve));
-    this.#s3Port = { phase: 'checked', listen: () => server.listen(at.host, port) };
+    probe.on('error', () => {}); // A failure to accept a connection does not matter, because it would be dropped.
+    const release = (): void => void probe.close();
+    if (at.port !== 0) release();
+    const listen = (): Promise<number> => {
+      release();
+      return server.listen(at.host, port).catch((cause: unknown) => {
+        throw listenError(cause, { host: at.host, port });
+      });
+    };
+    this.#s3Port = { phase: 'checked', listen, release };
 
     const url = `${clients.listener('s3').schemeAt(at.host)}://${formatAddress(at.host, port)}`;
     const summary = () => {
@@ -401,6 +410,7 @@ export class DfsPart {
     this.leaderPort.stop();
     this.slowServer.stop();
     this.#newDisk.stop();
+    if (this.#s3Port?.phase === 'checked') this.#s3Port.release();
     const closing = this.s3?.close(how.leave ? how.timeoutMs / 2 : 0);
     if (how.leave) await this.group.handOver().catch(() => {});
     await closing;

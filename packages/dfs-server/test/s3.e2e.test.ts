@@ -2,6 +2,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -119,6 +120,37 @@ test('a node refuses S3 clients until it has joined the store, so that they use 
   expect((await fetch(url)).status).toBe(200);
   expect(late.status()).toHaveProperty('s3', { url, requests: 1, failed: 0 });
   await late.stop();
+});
+
+/** Listens on a port until the test ends, as another program would. */
+async function occupy(port: number | undefined): Promise<void> {
+  const server = createServer().listen(port, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+}
+
+test('a node keeps the S3 port that the system has chosen until it has joined the store, or stops', async () => {
+  const node = await openNode({ dataDir: join(dir, 'chosen') });
+  onTestFinished(() => node.stop());
+  const port = node.status().ports['s3'];
+  await expect(occupy(port)).rejects.toMatchObject({ code: 'EADDRINUSE' });
+  await expect(fetch(`http://127.0.0.1:${port}`)).rejects.toThrow('fetch failed');
+  await node.start();
+  await expect.poll(() => node.status().notReady).toEqual([]);
+  expect((await fetch(`http://127.0.0.1:${port}`)).status).toBe(200);
+
+  const unstarted = await openNode({ dataDir: join(dir, 'unstarted') });
+  const unused = unstarted.status().ports['s3'];
+  await unstarted.stop();
+  await occupy(unused);
+});
+
+test('a node names the S3 port that another program has taken before the node joined the store', async () => {
+  const node = await openNode({ dataDir: join(dir, 'robbed'), onError: () => {} }, { s3: await freeAddress() });
+  onTestFinished(() => node.stop());
+  await occupy(node.status().ports['s3']);
+  await node.start().catch(() => {}); // The node may fail before or after it has started.
+  expect(await node.closed).toMatchObject({ code: 'NODE_PORT_IN_USE' });
 });
 
 test('after a reload, S3 clients get the new certificate', async () => {
