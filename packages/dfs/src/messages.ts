@@ -395,6 +395,7 @@ const statusShape = message<RepairStatus>({
   blocked: optional(uint(16)),
   unrepairable: optional(nested(17, blobIds)),
   movesRemaining: optional(uint(18)),
+  verifying: optional(uint(19)),
 });
 
 const departureShape = message<Departure>({

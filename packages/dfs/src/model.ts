@@ -134,6 +134,11 @@ export interface RepairStatus {
    * blobs.
    */
   readonly corrupt?: number | undefined;
+  /**
+   * Replicas that were reported as corrupt, and that their servers have yet to read again. Until then, `corrupt` and
+   * `lost` may be too low. Absent if there are none.
+   */
+  readonly verifying?: number | undefined;
   /** Blobs with enough replicas, but in too few zones. */
   readonly misplaced?: number | undefined;
   /** Blobs that need a copy for which no server has room. */

@@ -418,6 +418,15 @@ describe('a report of rot', () => {
     expect(master.of('delete')).toMatchObject([{ order: { at: { id: 'n1' }, items: [{ blob: blobId(1) }] } }]);
   });
 
+  test('is counted in the status until it has been verified', () => {
+    const master = new Master(3);
+    master.put(1, 1, 2, 3);
+    master.ask(report);
+    expect(master.machine.status()).toMatchObject({ verifying: 1, underReplicated: 0 });
+    master.verified('intact');
+    expect(master.machine.status().verifying).toBeUndefined();
+  });
+
   // Seed 5112 of the simulator.
   test('does not delete the copy that has replaced the bad replica, if a response of the log was lost', () => {
     const master = new Master(3);

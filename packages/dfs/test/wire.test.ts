@@ -211,6 +211,7 @@ const replies: readonly MetaReply[] = [
       corrupt: 6,
     },
   },
+  { kind: 'repair-status-reply', status: { ...status, verifying: 12 } },
 ];
 
 const commands: readonly Command[] = [

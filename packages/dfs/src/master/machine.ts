@@ -98,7 +98,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
    * Reports which replicas are missing and what work is in progress, according to this node's replica of the metadata.
    */
   status(): RepairStatus {
-    const { state, corruption, rotReported } = this.#context;
+    const { state, corruption, rotReported, running } = this.#context;
     const { copying } = this.#repair;
     const moves = this.#balancer.work(this.#context, this.#repair);
     const { idle: isHealthy, ...health } = healthOf(this.#context, moves.blobs);
@@ -108,6 +108,8 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     // A server that the repair is still refilling looks as if it needed moves, so report none during a repair.
     const isBalancerWaiting = !idle && this.#backlog.isRepairing(this.#context);
     const movesRemaining = isBalancerWaiting ? 0 : this.#balancer.remainingMoves(this.#context);
+    // A server that is not running verifies nothing, so nobody should wait for it.
+    const verifying = [...corruption.unverified].filter(({ node }) => running.has(node)).length;
     return {
       idle,
       files: state.files.size - state.removed.size,
@@ -115,6 +117,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
       blobs: state.blobs.size,
       ...health,
       ...(movesRemaining > 0 && { movesRemaining }),
+      ...(verifying > 0 && { verifying }),
       copying,
       copiesDone: this.#repair.copiesDone,
       copyBytesDone: this.#repair.copyBytesDone,

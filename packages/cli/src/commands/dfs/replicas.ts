@@ -94,7 +94,7 @@ abstract class ReplicasCommand extends DfsCommand {
 
   /**
    * Polls the repair status until the master is idle, and returns the last status. Some replicas can never be replaced,
-   * so the wait also ends if nothing has changed for `stillMax` polls, and the repair is not copying anything.
+   * so the wait also ends if nothing has changed for `stillMax` polls, and no replica is being copied or verified.
    *
    * In the result, `isStuckOnCorruption` is true if some version appears to have only corrupt replicas left.
    */
@@ -108,7 +108,9 @@ abstract class ReplicasCommand extends DfsCommand {
       // moves only while no repair is running, so any copies at that time are not progress.
       const isMoving = status.movesRemaining !== undefined;
       const progress = [idle, isMoving ? 'moving' : copiesDone, underReplicated, overReplicated, corrupt].join(' ');
-      stillCount = (copying === 0 || isMoving) && progress === lastProgress ? stillCount + 1 : 0;
+      // A reported replica counts as good until its server has read it again, which takes long for a large file.
+      const isWorking = (copying > 0 && !isMoving) || status.verifying !== undefined;
+      stillCount = !isWorking && progress === lastProgress ? stillCount + 1 : 0;
       lastProgress = progress;
 
       if ((idle && !isDamaged) || stillCount >= stillMax) {
