@@ -16,7 +16,15 @@ import { join } from 'node:path';
 import { busyMs, isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
-import { getBytes, putBytes, fetchStat, untilRepaired, sendFile, openSource } from '../src/commands/dfs/files.ts';
+import {
+  getBytes,
+  putBytes,
+  fetchRepair,
+  fetchStat,
+  untilRepaired,
+  sendFile,
+  openSource,
+} from '../src/commands/dfs/files.ts';
 import type { RaftStatusDocument, RepairDocument } from '@grp/node/api';
 import { openClients, grpBytes, findMaster } from './support/files.ts';
 import { runGrp } from './support/process.ts';
@@ -148,18 +156,46 @@ test('top and check-stop name setrep for a file with one replica, and it makes t
   expect((await json('rm', 'single/a', '--erase')).code).toBe(0);
 });
 
-/** Waits until no replica moves. The master balances the servers once a second, also after the repair was idle. */
-async function untilBalanced(): Promise<void> {
-  let last = { copiesDone: -1, at: 0 };
-  const also = ({ copiesDone }: RepairDocument): boolean => {
-    if (copiesDone !== last.copiesDone) last = { copiesDone, at: performance.now() };
-    return performance.now() - last.at > 1_500;
-  };
-  await untilRepaired(await openClients(cluster), { also, timeoutMs: 30_000 });
+interface CorruptFile {
+  readonly name: string;
+  readonly content: Buffer;
+  readonly replicas?: number;
+  /** The place of a replica that stays intact. */
+  readonly kept?: number;
+}
+
+/**
+ * Stores the files, and corrupts their replicas.
+ *
+ * The balancer may begin to move a file many seconds after its put, and no status announces that. If it copies a replica
+ * just before we corrupt it, an intact one survives. So this starts over if anything was copied in the meantime.
+ */
+async function putCorrupt(...files: readonly CorruptFile[]): Promise<void> {
+  const clients = await openClients(cluster);
+  const source = join(dir, 'intact');
+  const isStill = ({ copying, deletionsPending, movesRemaining }: RepairDocument): boolean =>
+    copying + deletionsPending === 0 && movesRemaining === undefined;
+  for (;;) {
+    for (const { name, content, replicas = 3 } of files) {
+      writeFileSync(source, content);
+      expect((await json('put', source, name, '--replicas', String(replicas))).code).toBe(0);
+    }
+    await untilRepaired(clients, { also: isStill, timeoutMs: 30_000 });
+
+    const before = await fetchRepair(clients);
+    const failures: unknown[] = [];
+    for (const file of files) await corrupt(file).catch((cause: unknown) => failures.push(cause));
+    const after = await fetchRepair(clients);
+    if (isStill(before) && isStill(after) && after.copiesDone === before.copiesDone) {
+      if (failures.length > 0) throw failures[0];
+      return;
+    }
+    for (const { name } of files) expect((await json('rm', name, '--erase')).code).toBe(0);
+  }
 }
 
 /** Overwrites some bytes of the replicas of a file, except in the one at the place `kept`. */
-async function corrupt(name: string, content: Buffer, kept?: number): Promise<void> {
+async function corrupt({ name, content, kept }: CorruptFile): Promise<void> {
   const { replicas } = await fetchStat(await openClients(cluster), name);
   for (const { node } of replicas.filter((_, at) => at !== kept)) {
     const places = globSync(join(cluster, 'nodes', node, 'data/dfs/**'))
@@ -175,11 +211,7 @@ async function corrupt(name: string, content: Buffer, kept?: number): Promise<vo
 }
 
 test('repair ends if the last replica of a file is corrupt', async () => {
-  const clients = await openClients(cluster);
-  const content = randomBytes(2_000_000);
-  await putBytes(clients, 'rotten', content);
-  await untilBalanced();
-  await corrupt('rotten', content);
+  await putCorrupt({ name: 'rotten', content: randomBytes(2_000_000) });
 
   expect(await grp('dfs', 'repair', ...here)).toMatchObject({
     code: 1,
@@ -191,12 +223,8 @@ test('repair ends if the last replica of a file is corrupt', async () => {
 test('repair names a corrupt file with a factor of 1, and not one that it can repair', async () => {
   const clients = await openClients(cluster);
   const [single, triple] = [randomBytes(2_000_000), randomBytes(2_000_000)];
-  await grpBytes(['dfs', 'put', '-', 'single', '--replicas', '1', ...here], single);
-  await putBytes(clients, 'triple', triple);
-  await untilBalanced();
+  await putCorrupt({ name: 'single', content: single, replicas: 1 }, { name: 'triple', content: triple, kept: 0 });
   const { version } = await fetchStat(clients, 'single');
-  await corrupt('single', single);
-  await corrupt('triple', triple, 0);
 
   const { code, document } = await json('repair');
   expect(code).toBe(1);
@@ -209,11 +237,8 @@ test('repair names a corrupt file with a factor of 1, and not one that it can re
 });
 
 test('setrep --lower keeps the only intact replica, whichever server has it', async () => {
-  const clients = await openClients(cluster);
   const contents = [0, 1, 2].map(() => randomBytes(2_000_000));
-  for (const [at, content] of contents.entries()) await putBytes(clients, `lower/${at}`, content);
-  await untilBalanced();
-  for (const [at, content] of contents.entries()) await corrupt(`lower/${at}`, content, at);
+  await putCorrupt(...contents.map((content, at) => ({ name: `lower/${at}`, content, kept: at })));
 
   expect(await json('setrep', '1', 'lower/', '--lower')).toMatchObject({ code: 0, document: { changed: 3 } });
   for (const [at, content] of contents.entries()) {

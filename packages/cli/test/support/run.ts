@@ -22,6 +22,34 @@ export interface Outcome {
   readonly lines: readonly Record<string, unknown>[];
 }
 
+/**
+ * To show a failed match, vitest reads all of an object's own fields, even those that are not enumerable. `lines` is
+ * therefore on the prototype. Otherwise, output that is not JSON would cause a parse error that hides the difference.
+ */
+class Printed implements Outcome {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+
+  constructor(code: number, stdout: string, stderr: string) {
+    this.code = code;
+    this.stdout = stdout;
+    this.stderr = stderr;
+  }
+
+  get lines(): Outcome['lines'] {
+    return this.stdout
+      .trimEnd()
+      .split('\n')
+      .map((line) => JSON.parse(line) as Record<string, unknown>);
+  }
+
+  /** Vitest assigns to its copy of this object when it shows a difference in the lines. */
+  set lines(value) {
+    Object.defineProperty(this, 'lines', { value, enumerable: true, writable: true });
+  }
+}
+
 /** Runs one command line in this process, from sources, and gives what it printed. */
 export async function grp(...argv: readonly string[]): Promise<Outcome> {
   const out = capture(process.stdout);
@@ -33,20 +61,7 @@ export async function grp(...argv: readonly string[]): Promise<Outcome> {
     out.restore();
     err.restore();
   }
-  const stdout = out.text();
-  const outcome = {
-    code,
-    stdout,
-    stderr: err.text(),
-    get lines() {
-      return stdout
-        .trimEnd()
-        .split('\n')
-        .map((line) => JSON.parse(line) as Record<string, unknown>);
-    },
-  };
-  // A failed match reads all enumerable fields, and would report text that is not JSON instead of the difference.
-  return Object.defineProperty(outcome, 'lines', { enumerable: false });
+  return new Printed(code, out.text(), err.text());
 }
 
 let loaded: Promise<Config> | undefined;
