@@ -14,6 +14,7 @@ import { openRaft } from '../../src/nodejs/open-raft.ts';
 
 interface Report {
   readonly term: number;
+  readonly appliedIndex: number;
   readonly snapshotIndex: number;
   readonly count: number;
   readonly peakMb: number;
@@ -39,8 +40,8 @@ async function serve(id: string, servers: Record<string, string>, dataDir: strin
   const server = await openRaft({ id, servers, dataDir, stateMachine, config: { trailingEntries: 0 } });
   process.on('message', (order) => {
     if (order === 'snapshot') server.raft.snapshot();
-    const { term, snapshotIndex } = server.raft.status();
-    process.send?.({ term, snapshotIndex, count: records.length, peakMb: peakBytes() / 1e6 });
+    const { term, appliedIndex, snapshotIndex } = server.raft.status();
+    process.send?.({ term, appliedIndex, snapshotIndex, count: records.length, peakMb: peakBytes() / 1e6 });
   });
   process.send?.('open');
 }
@@ -63,7 +64,7 @@ async function run(megabytes: number, folder: string, children: ChildProcess[]):
   const [away, ...others] = await Promise.all([start(0), start(1), start(2)]);
   const client = connectRaft<number>({ servers: Object.values(servers), timeoutMs: 60_000 });
   await client.propose(0);
-  await untilReported(others[0], ({ snapshotIndex }) => snapshotIndex > 0);
+  await untilReported(away, ({ appliedIndex }) => appliedIndex > 0); // so that it returns as a member, with a log
   away.kill('SIGKILL');
   for (let count = 0; count < megabytes; count++) await client.propose(1);
   await sleep(3_000);
