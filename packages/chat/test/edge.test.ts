@@ -40,7 +40,9 @@ test.each<[string, () => unknown]>([
 test('an unknown option is refused', () => {
   const hint = expect.stringContaining('Did you mean after?');
   expect(() => client.watch('general', wrong({ afer: 3 }))).toThrow(expect.objectContaining({ hint }));
-  expect(() => new ChatClient(wrong({ servers: [], credentials: {} }))).toThrow('has no option credentials');
+  expect(() => new ChatClient(wrong({ servers: [], credentials: {} }))).toThrow(
+    expect.objectContaining({ code: 'OPTION_UNKNOWN', hint: expect.stringContaining('tls: { ca, cert, key }') }),
+  );
 });
 
 test('a listener that throws stops neither the machine nor other listeners', () => {

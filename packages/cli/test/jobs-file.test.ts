@@ -39,9 +39,15 @@ test.each(['\u00A0', '\u202F'])('the no-break space %j in an argument is kept', 
   expect(jobs).toMatchObject([{ command: ['touch', name], hook: `touch '${name}'` }]);
 });
 
-test('a file that is indented with no-break spaces is refused', async () => {
-  const text = 'a:\n\u00A0\u00A0cron: 0 2 * * *\n\u00A0\u00A0command: x\n';
-  await expect(read(text)).rejects.toMatchObject({ code: 'CLI_JOBS_INVALID' });
+test.each([
+  ['a:\n\u00A0\u00A0cron: 0 2 * * *\n\u00A0\u00A0command: x\n', 2],
+  ['a:\n  cron: 0 2 * * *\n  command:\u00A0x\n', 3],
+  ['a:\u00A0x\n', 1],
+])('the refusal of %j names the no-break space in line %i', async (text, line) => {
+  await expect(read(text)).rejects.toMatchObject({
+    code: 'CLI_JOBS_INVALID',
+    message: expect.stringContaining(`line ${line} has a no-break space; replace it`),
+  });
 });
 
 test('blocks, lists, aliases and comments of YAML keep their meaning', async () => {

@@ -102,6 +102,10 @@ export class Events<Event> {
     // Guess which overload was meant even if the arguments are invalid, so that the error names the right argument.
     const hasName = typeof first === 'string' || (typeof first !== 'function' && second !== undefined);
     const nameCheck = this.#names === undefined ? is.name : is.oneOf(...this.#names);
+    if (first === 'error' && !nameCheck.holds(first)) {
+      const context = { call: 'on', name: 'the name', wanted: nameCheck.wanted, given: '"error"' };
+      throw edgeError('ARGUMENT_INVALID', { context, hint: 'To receive errors, pass the option onError instead.' });
+    }
     if (hasName) checkValue('on', 'the name', first, nameCheck);
 
     const callback = (hasName ? second : first) as (event: Event) => unknown;

@@ -125,11 +125,24 @@ describe('a check of options', () => {
     ['timeout', 'Did you mean timeoutMs? It takes milliseconds, so multiply seconds by 1,000.'],
     ['timeoutms', 'Did you mean timeoutMs?'],
     ['key_file', 'Did you mean keyFile?'],
-    ['ifAbsent', 'Its options are name, timeoutMs, keyFile, tls, tokenFile.'],
+    ['ifAbsent', 'Correct or remove it. The options are name, timeoutMs, keyFile, tls, tokenFile.'],
   ])('refuses the unknown option %s with any value, and helps to find the right one', (name, hint) => {
     for (const value of ['x', 0, false, null]) {
       expect(() => check({ [name]: value })).toThrow(expect.objectContaining({ code: 'OPTION_UNKNOWN', hint }));
     }
+  });
+
+  test('gives the whole hint for an option that has no new name', () => {
+    expect(() => checkOptions<object>('open', { names: 1 }, table, { instead: { names: 'Remove it.' } })).toThrow(
+      expect.objectContaining({ code: 'OPTION_UNKNOWN', hint: 'Remove it.' }),
+    );
+  });
+
+  test('explains the index that map passes in place of the options', () => {
+    const get = (_key: string, options?: object) => checkOptions<object>('get', options, {});
+    expect(() => ['a'].map(get as never)).toThrow(
+      expect.objectContaining({ hint: expect.stringContaining('arrow function') }),
+    );
   });
 
   test('refuses an unknown name in nested options and in an instance of a class', () => {
@@ -232,6 +245,9 @@ describe('events', () => {
     expect(() => events.on('Up' as 'up', () => {})).toThrow('the name must be "up" or "down", but it is "Up"');
     expect(() => events.on('up' as never)).toThrow('the listener must be a function, but it is missing');
     expect(() => events.on('error' as 'up', () => {})).toThrow('but it is "error"');
+    expect(() => events.on('error' as 'up', () => {})).toThrow(
+      expect.objectContaining({ hint: expect.stringContaining('onError') }),
+    );
   });
 
   test('cause a warning if a listener rejects', async () => {

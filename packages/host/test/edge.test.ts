@@ -77,6 +77,12 @@ test.each<[Readonly<Record<string, unknown>>, string]>([
   await expect(createHost({ roles: [seats()], ...options })).rejects.toMatchObject({ code });
 });
 
+test.each(['raftPlaintext', 'keepBlocks'])('createHost says to remove the option %s', async (name) => {
+  await expect(createHost({ roles: [seats()], [name]: true })).rejects.toMatchObject({
+    hint: expect.stringMatching(/^Remove it/),
+  });
+});
+
 test.each([
   'choice',
   'defineRole',

@@ -151,6 +151,9 @@ test('a write with an unknown condition is refused, and the key keeps its value'
   for (const write of writes) {
     await expect(write(), `at ${write.toString()}`).rejects.toMatchObject({ code: 'OPTION_UNKNOWN' });
   }
+  await expect(kv.put('a', 'other', wrong({ ifAbsent: true }))).rejects.toMatchObject({
+    hint: expect.stringContaining('kv.txn'),
+  });
   expect(await kv.get('a')).toMatchObject({ value: 'kept', version: 1 });
 
   await kv.put('a', 'new', { ttlMs: 60_000, signal: undefined });

@@ -167,7 +167,7 @@ export const raftError = defineErrors({
   RAFT_QUERY_FAILED: {
     kind: 'failure',
     message: 'The state machine of the server at $address could not respond to the query: $reason.',
-    hint: 'Correct the query or the state machine. The property cause has the error.',
+    hint: 'Correct the query or the state machine. The property cause has the error. Without a codec, query must return plain JSON, such as [...map] for a Map.',
   },
   RAFT_SERVERS_MISSING: {
     kind: 'usage',

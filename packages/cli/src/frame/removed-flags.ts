@@ -30,6 +30,11 @@ const removedFlags: readonly RemovedFlag[] = [
     commands: ['node:start', 'cluster:up'],
     hint: 'Remove it. With --key-file, a node always refuses unencrypted Raft messages.',
   },
+  {
+    flag: 'keep-blocks',
+    commands: ['node:start', 'cluster:up'],
+    hint: 'Remove it. The role dfs always keeps its content.',
+  },
   { flag: 'once', commands: ['kv:lock'], hint: 'To run a scheduled command on only one host, use "grp job once".' },
   { flag: 'servers', commands: ['kv', 'job'], replacedBy: ['node'], hint: 'Name the nodes with --node.' },
 ];

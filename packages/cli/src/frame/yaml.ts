@@ -4,6 +4,9 @@ import { isRecord } from '@grp/core/internal';
 /** The spellings of null in YAML. The failsafe schema, which keeps every value a string, does not recognize them. */
 const plainNull = /^(?:null|Null|NULL|~|)$/;
 
+/** Text that was copied from a web page often has these spaces, which YAML treats like letters. */
+const noBreakSpace = /[\u00A0\u202F]/;
+
 /** The line of a file's first problem, and whether quoting the value on that line might fix it. */
 export interface ProblemPlace {
   readonly line: number;
@@ -27,7 +30,7 @@ export async function readSettings(
     // The rest of the message quotes the line, which may contain a password.
     const [problem = ''] = error.message.split(/:?\n/, 1);
     const mayNeedQuotes = error.code !== 'DUPLICATE_KEY' && error.code !== 'TAB_AS_INDENT';
-    throw invalid(problem, { line: error.linePos?.[0].line ?? 0, mayNeedQuotes });
+    throw invalid(problem + noBreakAdvice(text), { line: error.linePos?.[0].line ?? 0, mayNeedQuotes });
   }
   visit(document, {
     Scalar(_, node) {
@@ -41,6 +44,16 @@ export async function readSettings(
   } catch (cause) {
     throw invalid((cause as Error).message);
   }
-  if (!isRecord(table)) throw invalid('it must be a table of keys and values');
+  if (!isRecord(table)) throw invalid(`it must be a table of keys and values${noBreakAdvice(text)}`);
+
+  // A line that is indented with no-break spaces is valid YAML, but its key ends up at the top level.
+  const indented = Object.keys(table).find((key) => noBreakSpace.test(key.charAt(0)));
+  if (indented !== undefined) throw invalid(`${indented.trim()} is not indented properly${noBreakAdvice(text)}`);
   return table;
+}
+
+/** Returns an addition to the description of a problem if the file has a no-break space, which an editor hides. */
+function noBreakAdvice(text: string): string {
+  const line = text.split('\n').findIndex((one) => noBreakSpace.test(one)) + 1;
+  return line === 0 ? '' : ` (line ${line} has a no-break space; replace it with an ordinary one)`;
 }

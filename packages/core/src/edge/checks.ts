@@ -44,6 +44,8 @@ export type OptionChecks<Options> = { readonly [Name in keyof Options]-?: Check 
 export interface OptionRules {
   /** Maps names that people often try to the real option, where the spelling is too different to guess. */
   readonly meant?: Readonly<Record<string, string>>;
+  /** Maps unknown names for which a new name is not enough, such as those of removed options, to the whole hint. */
+  readonly instead?: Readonly<Record<string, string>>;
   /**
    * Set this if the caller keeps using the original object instead of the result. A converted value would be lost then,
    * so a value of the wrong type is refused instead.
@@ -224,8 +226,13 @@ export function checkOptions<Options extends object>(
   if (is.signal.holds(signal)) return checkTable(call, '', { signal }, table, rules) as Options;
   if (meansNoOptions(options)) return checkTable(call, '', {}, table, rules) as Options;
   // A string in place of the options may be meant as a key or token, so don't show it.
-  const hint = is.signal.holds(options) ? 'Pass the signal as { signal }.' : rules.hint;
-  throw invalid(call, 'options', 'an object', typeText(options), hint);
+  throw invalid(call, 'options', 'an object', typeText(options), hintForNonOptions(options, rules));
+}
+
+function hintForNonOptions(value: unknown, { hint }: OptionRules): string | undefined {
+  if (is.signal.holds(value)) return 'Pass the signal as { signal }.';
+  if (hint !== undefined || typeof value !== 'number') return hint;
+  return 'Pass an object. If you gave the method to map or forEach, which add an index, wrap it in an arrow function.';
 }
 
 /**
@@ -306,12 +313,15 @@ function unknownOption(
   prefix: string,
   name: string,
   table: Table,
-  { meant = {} }: OptionRules,
+  { meant = {}, instead = {} }: OptionRules,
 ): GrpError {
+  const step = Object.hasOwn(instead, name) ? instead[name] : undefined;
+  if (step !== undefined) return edgeError('OPTION_UNKNOWN', { context: { call, name: prefix + name, advice: step } });
+
   const known = Object.keys(table);
   const near = Object.hasOwn(meant, name) ? meant[name] : nearestName(name, known);
   const suggestion = near === undefined ? undefined : prefix + near;
-  const others = known.length === 0 ? 'Leave it out.' : `Its options are ${known.join(', ')}.`;
+  const others = known.length === 0 ? 'Leave it out.' : `Correct or remove it. The options are ${known.join(', ')}.`;
   // Renaming `ttl: 3600` to `ttlMs` would be accepted, and would make the time a thousand times too short.
   const unit = near === `${name}Ms` ? ' It takes milliseconds, so multiply seconds by 1,000.' : '';
   const advice = suggestion === undefined ? others : `Did you mean ${suggestion}?${unit}`;

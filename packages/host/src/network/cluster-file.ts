@@ -79,7 +79,7 @@ function parseServer(id: string, value: unknown): ClusterServer | string {
   const [unknown] = Object.keys(others);
   // Without `peer`, another key may be a misspelling of it, and the server would silently get a different peer address.
   if (unknown !== undefined && peerText === undefined) {
-    return `${id} has ${JSON.stringify(unknown)}, but only "client" and "peer" are allowed`;
+    return `${id} has ${JSON.stringify(unknown)}, but only "client" and "peer" are allowed, so correct or remove it`;
   }
   const client = parseHostPort(clientText, defaultPorts.client);
   if (client === undefined) return `${id} has no address host:port`;

@@ -69,6 +69,7 @@ import {
   leaseRules,
   lockChecks,
   putChecks,
+  putRules,
   readChecks,
   signalChecks,
   watchChecks,
@@ -269,7 +270,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   async #put(key: string, value: string | Uint8Array, options: KvPutOptions): Promise<number> {
-    const checked = checkOptions('kv.put', options, putChecks);
+    const checked = checkOptions('kv.put', options, putChecks, putRules);
     const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
     const request = {
       key: pooledUtf8(key),

@@ -83,6 +83,9 @@ export const readChecks: OptionChecks<KvListOptions> = {
   keysOnly: is.boolean,
 };
 export const putChecks: OptionChecks<KvPutOptions> = { ...waitChecks, lease: is.anything, ttlMs };
+export const putRules = {
+  instead: { ifAbsent: 'For a condition, use kv.txn({ if: [{ key, exists: false }], do: [{ put: key, value }] }).' },
+};
 export const leaseChecks: OptionChecks<KvLeaseOptions> = { ...waitChecks, ttlMs: required(ttlMs) };
 export const leaseRules = { hint: 'Pass the time to live in milliseconds, such as { ttlMs: 10_000 } for 10 seconds.' };
 export const signalChecks: OptionChecks<WatchOptions> = { signal: is.signal };

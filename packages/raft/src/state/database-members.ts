@@ -20,7 +20,8 @@ export function databaseMembers(machine: object, report: Report, canKeepState: b
   const given = machine as { readonly isDatabase?: unknown; readonly appliedIndex?: unknown };
   // A forgotten flag would apply the log to a database a second time, so a machine with `appliedIndex` has to say it.
   if (given.isDatabase !== undefined || typeof given.appliedIndex === 'function') {
-    checkValue('The state machine', 'isDatabase', given.isDatabase, required(is.boolean));
+    const wanted = 'true if the state is in a database that outlasts a restart, and otherwise false';
+    checkValue('The state machine', 'isDatabase', given.isDatabase, required({ ...is.boolean, wanted }));
   }
   if (!isDatabase(machine)) return {};
 
