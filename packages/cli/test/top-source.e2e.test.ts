@@ -111,3 +111,11 @@ test('top says so if no node of a local cluster responds', async () => {
   ]);
   expect((await grp('top', '--once', '--dir', dir)).stdout).toContain('No node responds.');
 });
+
+test('a host without the console is told which role it lacks', async () => {
+  const node = await fakeNode();
+  onTestFinished(() => node.close());
+  const sample = clusterSource([NodeClient.local(node.url, 2_000)], undefined);
+  const error = { code: 'NODE_ROUTE_UNKNOWN', hint: expect.stringContaining('webConsole()') };
+  await expect(sample()).rejects.toMatchObject(error);
+});

@@ -1,4 +1,5 @@
 // A state that a snapshot would change keeps its log, until its class gets `toJSON`.
+import { join } from 'node:path';
 import { silentLogger, type GrpError } from '@grp/core';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
@@ -45,6 +46,8 @@ test('a snapshot that would drop a private field fails, and toJSON cures the dir
     await expect.poll(() => errors).toMatchObject([error]);
     expect(await server.metrics()).toMatch(/^grp_raft_snapshot_failures_total\{group="raft"\} [1-9]/m);
     expect(server.raft.status().snapshotIndex).toBe(0);
+    const file = join(await temporaryFolder(), 'backup');
+    await expect(server.backup(file, { timeoutMs: 200 })).rejects.toMatchObject(error);
   }
   {
     await using server = await open(SavedAccount);

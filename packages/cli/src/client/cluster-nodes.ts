@@ -1,5 +1,6 @@
 // Fetches the state of a whole cluster with one request, for commands such as `grp top`. The node that is asked
 // collects the "documents" (JSON responses of the HTTP API) of all nodes.
+import { GrpError } from '@grp/core';
 import {
   clusterApi,
   type BandwidthDocument,
@@ -32,6 +33,14 @@ export interface NodesDocument {
 }
 
 /** @throws GrpError as `NodeClient.get` */
-export function clusterNodes(client: NodeClient, signal?: AbortSignal): Promise<NodesDocument> {
-  return client.ask(clusterApi.nodes, {}, signal && { signal }) as Promise<NodesDocument>;
+export async function clusterNodes(client: NodeClient, signal?: AbortSignal): Promise<NodesDocument> {
+  try {
+    return (await client.ask(clusterApi.nodes, {}, signal && { signal })) as NodesDocument;
+  } catch (cause) {
+    if (!(cause instanceof GrpError) || cause.code !== 'NODE_ROUTE_UNKNOWN') throw cause;
+    const { code, kind, message, context } = cause;
+    const hint =
+      'If your program assembles this node with createHost, add the role webConsole() of @grp/console-server.';
+    throw new GrpError({ code, kind, message, context, hint, cause });
+  }
 }

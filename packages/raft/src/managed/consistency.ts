@@ -56,7 +56,7 @@ type WithCheck = { readonly check?: unknown };
 
 const responseTimeoutMs: Millis = 1_000;
 const programHint =
-  'Find out which replica is right, and correct the state machine. Then replace the other servers, or call server.clearAlarm().';
+  'Find out which replica is right, and correct the state machine. Then replace the other servers, or call server.clearAlarm(). If you have changed apply, deploy the change as a new version.';
 const unversioned: VersionedState = { known: 1, current: () => 1, neededBy: () => 1 };
 
 /**

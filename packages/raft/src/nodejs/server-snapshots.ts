@@ -1,11 +1,12 @@
 // Snapshots on demand, for an operator's request or a backup. `ManagedServer` (managed-server.ts) offers both functions
 // as methods, and documents them. `Raft` only starts a snapshot, so these functions poll its status for the result.
 import type { Clock, Millis } from '@grp/core';
-import { causeText, defined, sleep } from '@grp/core/internal';
+import { defined, sleep } from '@grp/core/internal';
 import type { Log, SnapshotReader } from '@grp/storage';
 import { raftError } from '../errors.ts';
 import type { ReplicaConsistency } from '../managed/consistency.ts';
 import type { Raft } from '../server/api.ts';
+import { snapshotError } from '../server/snapshot-failures.ts';
 
 interface SnapshotServer {
   /** @throws GrpError RAFT_STARTING */
@@ -31,9 +32,7 @@ export async function takeSnapshot(server: SnapshotServer, timeoutMs: Millis, si
     const isLate = clock.now() > deadline;
     const failureCount = count - failedBefore;
     // A single failure is reported only when there is no time left for another attempt.
-    if (failureCount >= 2 || (failureCount === 1 && isLate)) {
-      throw raftError('RAFT_SNAPSHOT_FAILED', { context: { id, reason: causeText(cause) }, cause });
-    }
+    if (failureCount >= 2 || (failureCount === 1 && isLate)) throw snapshotError(id, cause);
     if (isLate) return false;
     signal?.throwIfAborted();
     await sleep(clock, recheckMs);

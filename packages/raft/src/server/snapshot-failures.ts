@@ -23,6 +23,15 @@ interface FailurePorts {
   readonly replica: () => Replica | undefined;
 }
 
+/** Returns the error for a failed snapshot. If the state has a value that JSON would change, the hint names the fix. */
+export function snapshotError(id: string, cause: unknown): GrpError {
+  const isUnwritable = cause instanceof GrpError && cause.code === 'VALUE_NOT_JSON';
+  const hint = isUnwritable
+    ? `${cause.hint} If your fix changes the state's JSON, raise the state machine's version too. No data is lost, but the log grows until then.`
+    : undefined;
+  return raftError('RAFT_SNAPSHOT_FAILED', { context: { id, reason: causeText(cause) }, cause, hint });
+}
+
 export class SnapshotFailures {
   readonly #ports: FailurePorts;
   #wantedIndex: LogIndex = 0;
@@ -59,16 +68,11 @@ export class SnapshotFailures {
 
   #reportIfNew(cause: unknown): void {
     const { id, clock, report } = this.#ports;
-    const reason = causeText(cause);
     const last = this.#lastReport;
     // Each attempt uses a different temporary file, so ignore its name when comparing failures.
-    const problem = reason.replace(/[\d-]+\.snapshot\.\d+\.tmp/g, '');
+    const problem = causeText(cause).replace(/[\d-]+\.snapshot\.\d+\.tmp/g, '');
     if (problem === last.problem && clock.now() < last.at + snapshotReportMs) return;
     this.#lastReport = { problem, at: clock.now() };
-    const isUnwritable = cause instanceof GrpError && cause.code === 'VALUE_NOT_JSON';
-    const hint = isUnwritable
-      ? `${cause.hint} If your fix changes the state's JSON, raise the state machine's version too. No data is lost, but the log grows until then.`
-      : undefined;
-    report(raftError('RAFT_SNAPSHOT_FAILED', { context: { id, reason }, cause, hint }));
+    report(snapshotError(id, cause));
   }
 }
