@@ -287,7 +287,9 @@ export class DfsPart {
   notReady(): Unready | undefined {
     const unready = this.group.notReady();
     if (unready !== undefined) {
-      const advice = this.group.server.isEmpty ? this.#context.joinAdvice : undefined;
+      // Until its log is open, every server looks empty.
+      const { server } = this.group;
+      const advice = server.status() !== undefined && server.isEmpty ? this.#context.joinAdvice : undefined;
       return { ...unready, reason: `metadata: ${unready.reason}${advice === undefined ? '' : `; ${advice}`}` };
     }
     if (this.registration.incarnation === 0) {

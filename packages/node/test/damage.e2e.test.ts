@@ -80,6 +80,19 @@ test('a file server that has lost the list of files does not start, and keeps th
   expect([await cluster.outcome(), warnings()]).toEqual(['whole', []]);
 });
 
+test('a file server that has lost the list of files does not start an empty store, even if it has no content', async () => {
+  await using cluster = await DamagedCluster.open('dfs', 1);
+  await cluster.stop();
+  for (const file of await cluster.files()) {
+    if (/^(?:dfs|raft)\//.test(file) && file !== recordFile) await rm(join(cluster.folder, file));
+  }
+  await rm(join(cluster.folder, 'raft/dfs-meta'), { recursive: true });
+  await expect(cluster.start()).rejects.toMatchObject({ code: 'DFS_METADATA_LOST' });
+
+  await rm(join(cluster.folder, 'dfs'), { recursive: true });
+  await cluster.start();
+});
+
 test('a directory that is set aside keeps its files, although they also stay for a store that deletes them', async () => {
   await using cluster = await DamagedCluster.open('dfs', 1);
   await cluster.stop();

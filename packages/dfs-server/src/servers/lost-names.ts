@@ -15,7 +15,8 @@ import type { DfsContext } from '../dfs-part.ts';
  * @throws GrpError DFS_METADATA_LOST if it has neither metadata nor a store to join
  */
 export async function checkContent(context: DfsContext, root: string, store: BlobStore): Promise<string | undefined> {
-  if (store.status().blobs === 0 || !(await belongsToStore(store.folder))) return undefined;
+  // Even a directory without blobs shows that there was a store, whose small files may all have been in the lost log.
+  if (!(await belongsToStore(store.folder))) return undefined;
 
   const { seeds, cluster, given } = context.options;
   const serverCount = Math.max(cluster.length, given.expect ?? 1, context.own.voters?.length ?? 1);
