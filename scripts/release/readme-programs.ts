@@ -59,7 +59,7 @@ export function importsOf(code: string): readonly string[] {
 
 /**
  * Returns the packages that the `npm install` commands in a README install. The names of our tarballs are translated,
- * so `./tarballs/grp-{gms,core}-0.9.0.tgz` gives `@grp/gms` and `@grp/core`.
+ * so `./tarballs/grp-{gms,core}-0.10.0.tgz` gives `@grp/gms` and `@grp/core`.
  */
 export function installedBy(readme: string): readonly string[] {
   return [...readme.matchAll(/npm (?:i|install) ([^\n`#]+)/g)].flatMap(([, names = '']) =>
