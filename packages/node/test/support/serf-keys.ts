@@ -51,13 +51,14 @@ export async function rotateKeys(cluster: MixedCluster): Promise<number> {
   await serfKeys('-list', old, second);
   await ownList(old, second);
   await serfKeys(`-use=${second}`);
+  await cluster.changeKey(second); // A node refuses to remove a key that its key file lists.
   await serfKeys(`-remove=${old}`);
   await ownKeys('install', third);
   await ownKeys('use', third);
+  await cluster.changeKey(third);
   await ownKeys('remove', second);
   await serfKeys('-list', third);
   await ownList(third);
-  await cluster.changeKey(third);
   return repeated;
 }
 
