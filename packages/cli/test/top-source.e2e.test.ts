@@ -116,6 +116,6 @@ test('a host without the console is told which role it lacks', async () => {
   const node = await fakeNode();
   onTestFinished(() => node.close());
   const sample = clusterSource([NodeClient.local(node.url, 2_000)], undefined);
-  const error = { code: 'NODE_ROUTE_UNKNOWN', hint: expect.stringContaining('webConsole()') };
+  const error = { code: 'NODE_ROUTE_UNKNOWN', hint: expect.stringContaining('webConsole') };
   await expect(sample()).rejects.toMatchObject(error);
 });

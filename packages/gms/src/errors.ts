@@ -15,7 +15,7 @@ export const gmsError = defineErrors({
   GMS_NOT_JOINED: {
     kind: 'unreachable',
     message: 'This member is not in the multicast group ($status).',
-    hint: 'Nothing was sent. Wait until it has joined. An excluded member rejoins by itself, so wait for its next "view" event. If that takes long, check that it can reach the leader of the group. If most members have crashed, pass their names to group.down() on one survivor.',
+    hint: 'Nothing was sent. Wait until it has joined. An excluded member rejoins by itself, so wait for its next "view" event. If that takes long, check that it can reach the leader of the group. If most members have crashed, declare them dead on one survivor, whose error GMS_NO_QUORUM says how.',
   },
   GMS_NO_QUORUM: {
     kind: 'no-quorum',

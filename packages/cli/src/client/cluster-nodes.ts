@@ -39,8 +39,7 @@ export async function clusterNodes(client: NodeClient, signal?: AbortSignal): Pr
   } catch (cause) {
     if (!(cause instanceof GrpError) || cause.code !== 'NODE_ROUTE_UNKNOWN') throw cause;
     const { code, kind, message, context } = cause;
-    const hint =
-      'If your program assembles this node with createHost, add the role webConsole() of @grp/console-server.';
+    const hint = 'If your program assembles this node with createHost, add the role webConsole of @grp/console-server.';
     throw new GrpError({ code, kind, message, context, hint, cause });
   }
 }
