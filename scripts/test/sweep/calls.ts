@@ -122,7 +122,7 @@ export async function optionNames(
   const outcome = await attempt((valid) => ({ ...valid, [probeName + fresh()]: 1 }));
   const said = 'error' in outcome ? `${textOf(outcome.error)} ${hintOf(outcome.error)}` : '';
   const noticesUnknown = said.includes(probeName);
-  const listed = /(?:Its options|The options of \w+) are ([\w, ]+)\./.exec(said)?.[1]?.split(', ');
+  const listed = /The options (?:of \w+ )?are ([\w, ]+)\./.exec(said)?.[1]?.split(', ');
   if (listed !== undefined) return { names: listed, noticesUnknown };
   const read = new Set<string>();
   const get = (target: object, name: string | symbol): unknown => {
