@@ -43,7 +43,7 @@ const errorOf = defineErrors({
   DFS_METADATA_LOST: {
     kind: 'failure',
     message: '$content has the content of a file store, but its metadata in $metadata is missing.',
-    hint: 'Put that directory back, but never an old copy of it. Or join the other nodes of the store, or restore a backup with "grp restore". To begin an empty store instead, move the content away.',
+    hint: 'Put that directory back, but never an old copy of it. Or join the other nodes of the store, or restore a backup with "grp restore". To begin an empty store instead, move the whole directory $content away.',
   },
   DFS_UNREADABLE: {
     kind: 'unreachable',
