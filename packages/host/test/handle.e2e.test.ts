@@ -28,6 +28,21 @@ test('its events end with it, and a listener that throws reaches onError', async
   expect(errors).toMatchObject([{ code: 'CALLBACK_FAILED', cause: { message: 'oops' } }]);
 });
 
+test('whoever has seen it ready hears when that ends, even before the next poll', async () => {
+  let isHot = false;
+  const { host, context } = await open({ ready: () => isHot });
+  await host.start();
+  isHot = true;
+  expect(host.status().ready).toBe(true);
+
+  const seen: string[] = [];
+  host.on('not-ready', ({ type }) => void seen.push(type));
+  isHot = false;
+  context.noteReady();
+  await host.close();
+  expect(seen).toEqual(['not-ready']);
+});
+
 test('closed and onError tell why it has ended', async () => {
   const { host, errors, context } = await open();
   await host.start();

@@ -201,7 +201,7 @@ export class Readiness {
 
   /**
    * Calls `onChange` and writes a log line if the set of roles that are not ready has changed. Brief elections cause an
-   * event, but are left out of the log.
+   * event, but are left out of the log. The logger may ask for the node's status, which calls this method again.
    */
   note(): void {
     if (this.#parts.state() !== 'running') return;
@@ -210,8 +210,9 @@ export class Readiness {
     const isReady = missing.length === 0;
     const roles = missing.map(({ role }) => role).join(',');
     const reasons = missing.map(({ role, code, reason }) => ({ role, code, reason }));
-    if (roles !== this.#reported) onChange({ noun: 'node', type: isReady ? 'ready' : 'not-ready', reasons });
+    const hasChanged = roles !== this.#reported;
     this.#reported = roles;
+    if (hasChanged) onChange({ noun: 'node', type: isReady ? 'ready' : 'not-ready', reasons });
 
     const isBriefElection = ({ code, since }: NotReady): boolean =>
       code === 'no-leader' && Math.abs(clock.wallMs() - Date.parse(since)) < electionMs;
@@ -221,9 +222,9 @@ export class Readiness {
     const problemLevel = this.#wasReady ? 'warn' : 'info';
     const level = isReady ? (this.#logged?.level ?? 'info') : problemLevel;
     this.#wasReady ||= isReady;
+    this.#logged = { roles, level };
     if (isReady) logger.log(level, 'node.ready');
     else logger.log(level, 'node.not-ready', { reason: missing.map((one) => `${one.role}: ${one.reason}`).join('; ') });
-    this.#logged = { roles, level };
   }
 
   /** Polls once a second until `stop` is called. */
