@@ -60,6 +60,11 @@ test.each([403, 404, 405, 501])('a client writes through a proxy that refuses po
   }
 });
 
+test.each([401, 403])('a client blames the proxy that refuses all requests with %i', async (code) => {
+  await using kv = await behindProxy({}, () => code, []);
+  await expect(kv.get('a', { timeoutMs: 3_000 })).rejects.toMatchObject({ hint: expect.stringContaining('proxy') });
+});
+
 test.each([500, 502, 503, 504])('a client waits for a position while a proxy responds with %i', async (code) => {
   const passed: Record<string, object> = { put: { revision: 2 } };
   const puts: unknown[] = [];

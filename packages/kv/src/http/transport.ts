@@ -260,6 +260,8 @@ function headersOf(
   };
 }
 
+const proxyHint = 'This refusal does not come from a node. Check the access rules of the proxy at that address.';
+
 /** The default `errorOf`. It rebuilds the node's GrpError from an error response. */
 function refusalOf(status: number, body: unknown): GrpError {
   const { error } = (body ?? {}) as { readonly error?: Partial<Record<string, string>> };
@@ -268,7 +270,8 @@ function refusalOf(status: number, body: unknown): GrpError {
   // An error from a proxy has no code. Treat it as a temporary outage, except for a body that is too large, which the
   // proxy would refuse on every retry.
   const proxyCode = status === 413 ? 'NODE_BODY_TOO_LARGE' : 'KV_UNAVAILABLE';
-  const { code = proxyCode, message = `The server responded with status ${status}.`, hint } = error ?? {};
+  const { code = proxyCode, message = `The server responded with status ${status}.` } = error ?? {};
+  const hint = error?.['code'] === undefined && kind === 'denied' ? proxyHint : error?.['hint'];
   const traits = isKvErrorCode(code) ? kvError(code).traits : undefined;
   return new GrpError({ code, kind, message, hint, traits, context: { status } });
 }
