@@ -5,7 +5,7 @@
 //   npm run soak -- hosts [PART…] [--role ROLE,…] [--step PATTERN] [--rounds N]
 //
 // PART: forms (the page's ways to start a node), page (the steps below, or those whose name has PATTERN, N times), upgrade (from
-// the first release). All of them unless given.
+// the first release, with all nodes stopped). All of them unless given.
 import { execFile, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
@@ -229,7 +229,7 @@ async function outage(scene: Scene, name: string, seconds: number): Promise<void
   await measured(scene, name, () => allReady(servers));
 }
 
-/** The oldest version from which a rolling upgrade must work. */
+/** The first release. Its nodes cannot run beside today's, as those of the last release do in the soak `upgrades`. */
 const commit = 'ea23c49';
 
 /** A clone of this repository at that commit, with its dependencies. It is kept for the next run. */
@@ -305,9 +305,10 @@ const parts: Readonly<Record<'page' | 'forms' | 'upgrade', Part>> = {
     servers.machines.writeSecret('cluster.json', releasedClusterFile);
     for (const host of hosts) servers.start(host, releasedCommand(host, released), checkout);
     await allReady(servers);
-    await whileWriting(servers, released, upgradeSetUp(released), (scene) =>
-      measured(scene, `upgrade from commit ${commit}`, () => oneAfterTheOther(scene)),
-    );
+    await whileWriting(servers, released, upgradeSetUp(released), async (scene) => {
+      await stop(scene, hosts);
+      await measured(scene, `upgrade from commit ${commit}`, () => start(scene, hosts), false);
+    });
   },
 };
 
