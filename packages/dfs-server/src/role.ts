@@ -134,10 +134,15 @@ export function offlineMetadata(): OfflineState {
     // Check the disk to see which blobs are here. The metadata lists replicas by node name, and this directory may have
     // been used under several names. Small files whose content is still in the metadata (`inline`) need no blob.
     async lackedFiles(dataDir) {
-      await using store = await openBlobStore({ dataDir: join(dataDir, folder), exclusive: false });
-      const { blobs, inline } = meta.state;
-      const lacked = [...blobs.values()].filter(({ blob }) => !store.has(blob) && !inline.get(blob));
-      return [...new Set(lacked.map(({ name }) => name))].toSorted();
+      const store = await openBlobStore({ dataDir: join(dataDir, folder), exclusive: false });
+      // Not `await using`, because Node.js 22 runs these sources too.
+      try {
+        const { blobs, inline } = meta.state;
+        const lacked = [...blobs.values()].filter(({ blob }) => !store.has(blob) && !inline.get(blob));
+        return [...new Set(lacked.map(({ name }) => name))].toSorted();
+      } finally {
+        await store.close();
+      }
     },
   };
 }
