@@ -263,7 +263,8 @@ export class DfsPart {
       throw listenError(cause, at);
     });
     const { port } = probe.address() as AddressInfo;
-    probe.unref(); // If the node is cancelled while this role opens, nobody releases the port.
+    // Let the process end. If a cancelled node stops waiting for this role to open, nobody releases the port.
+    probe.unref();
     probe.on('error', () => {}); // A failure to accept a connection does not matter, because it would be dropped.
     const release = (): void => void probe.close();
     if (at.port !== 0) release();

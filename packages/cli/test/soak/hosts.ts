@@ -229,7 +229,7 @@ async function outage(scene: Scene, name: string, seconds: number): Promise<void
   await measured(scene, name, () => allReady(servers));
 }
 
-/** The first release. Its nodes cannot run beside today's, as those of the last release do in the soak `upgrades`. */
+/** The first release, which is too old for a rolling upgrade. The soak `upgrades` tests that with the last release. */
 const commit = 'ea23c49';
 
 /** A clone of this repository at that commit, with its dependencies. It is kept for the next run. */

@@ -202,11 +202,12 @@ export class Readiness {
   /**
    * Calls `onChange` and writes a log line if the set of roles that are not ready has changed. Brief elections cause an
    * event, but are left out of the log. The logger may ask for the node's status, which calls this method again.
+   * @param known the result of `missing`, if the caller already has it
    */
-  note(): void {
+  note(known?: readonly NotReady[]): void {
     if (this.#parts.state() !== 'running') return;
     const { clock, logger, onChange } = this.#parts;
-    const missing = this.missing();
+    const missing = known ?? this.missing();
     const isReady = missing.length === 0;
     const roles = missing.map(({ role }) => role).join(',');
     const reasons = missing.map(({ role, code, reason }) => ({ role, code, reason }));

@@ -597,9 +597,9 @@ export class OpenHost {
   #status(): HostStatus {
     const { name, options, parts, networks, disk, history } = this.#resources;
     const [key] = options.keyring?.keys() ?? [];
-    // A caller who sees the node ready must get an event when that ends, even if no poll has seen it ready.
-    this.#readiness.note();
     const notReady = this.#readiness.missing();
+    // Record that the caller sees the node ready. Otherwise, a failure before the next poll would cause no event.
+    if (notReady.length === 0) this.#readiness.note(notReady);
     const summaries = [...this.#roles].flatMap(([role, running]) =>
       running.summary === undefined ? [] : [[role, running.summary()] as const],
     );

@@ -260,7 +260,7 @@ function headersOf(
   };
 }
 
-const proxyHint = 'This refusal does not come from a node. Check the access rules of the proxy at that address.';
+const proxyHint = 'If a proxy is in front of the server, check its access rules.';
 
 /** The default `errorOf`. It rebuilds the node's GrpError from an error response. */
 function refusalOf(status: number, body: unknown): GrpError {
