@@ -9,7 +9,7 @@ const root = join(import.meta.dirname, '../..');
 const site = join(root, 'site');
 
 test('the whole site, with the API reference, has no broken link and shows no deprecated name', async () => {
-  await promisify(execFile)(process.execPath, ['scripts/run.mjs', 'docs'], { cwd: root, maxBuffer: 2 ** 26 });
+  await promisify(execFile)(process.execPath, ['scripts/run.mjs', 'build:manual'], { cwd: root, maxBuffer: 2 ** 26 });
   const files = globSync('**/*.html', { cwd: site });
   const api = files.filter((file) => file.startsWith('api/'));
   const isDeprecated = (file: string): boolean =>

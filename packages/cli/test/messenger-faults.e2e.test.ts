@@ -103,7 +103,7 @@ async function gather(order: string): Promise<Omit<Scene, 'talk'>> {
   onTestFinished(() => hosts.tearDown());
   await hosts.layOut();
   const start = (host: number, ...argv: readonly string[]) => {
-    const child = spawn('ip', [...hosts.inside(host), ...argv]);
+    const child = spawn('ip', [...hosts.inside(host), ...argv], { env: { ...process.env, GRP_INSECURE: '1' } });
     onTestFinished(() => void child.kill('SIGKILL'));
     return child;
   };
