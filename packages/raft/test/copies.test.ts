@@ -290,6 +290,25 @@ describe.runIf(isLong)('when two groups meet', () => {
     },
   );
 
+  test.each(['keeps running', 'restarts'])('a rehearsal of three that %s does not take over either', async (how) => {
+    const operator = await three();
+    const { platform, world } = operator;
+    const rehearsal = ['n4', 'n5', 'n6'];
+    await platform.restore('n4', operator.acknowledged);
+    for (const name of rehearsal) platform.start(name, { cluster: 'rehearsal', join: name !== 'n4' });
+    await operator.until('three voters', () => platform.host('n4').status()?.configuration.voters.length === 3);
+    for (const name of rehearsal) platform.start(name, operator.flags);
+    await world.run(8_000);
+    for (const name of ['n2', 'n3']) world.crash(name);
+    if (how === 'restarts') for (const name of rehearsal) platform.start(name);
+    await world.run(20_000);
+    expect(rehearsal.map((name) => platform.host(name).server.isServing)).toEqual([false, false, false]);
+    for (const name of ['n2', 'n3']) platform.start(name);
+    await operator.untilReady();
+    await operator.untilWritten();
+    expect(conflictsOf(operator)).toEqual([undefined, undefined, undefined]);
+  });
+
   test('a restored group that loses only while one of its voters is down serves again', async () => {
     const operator = await lone();
     const { platform, world } = operator;

@@ -105,12 +105,22 @@ function workingRival(state: GroupState, ownView: () => GroupFacts): KnownPeer |
   return areIdsFinal && view.leader !== undefined ? rival : undefined;
 }
 
+/** The `successorMark` in the id of a recovered group, which names its predecessor. Other groups have none. */
+function predecessorOf({ groupId }: GroupFacts): string | undefined {
+  return groupId?.value.split('.')[1];
+}
+
 /**
- * Whether a defeat stops this group for good. It does not while a voter is down, because the group may win with that
- * voter. Nor does it unless this server was told to join the winner: it may only have inherited an address that an
- * unrelated cluster still uses, and that conflict ends when the cluster forgets the address.
+ * Whether a defeat stops this group for good. In three cases, it does not:
+ * - This group was recovered, and the winner does not come from the same predecessor. It may be an unrelated group that
+ *   this one has met through a misplaced disk. A restored group does not know its origin, so it cannot tell.
+ * - A voter is down, and the group may win with that voter.
+ * - This server was not told to join the winner. It may only have inherited an address that an unrelated cluster still
+ *   uses, and that conflict ends when the cluster forgets the address.
  */
 function isFinalDefeat(state: GroupState, own: GroupFacts, winner: GroupFacts): boolean {
+  const predecessor = predecessorOf(own);
+  if (predecessor !== undefined && predecessor !== predecessorOf(winner)) return false;
   const isContact = ({ address, facts }: KnownPeer): boolean =>
     state.surroundings.contacts.includes(address) && groupKey(facts.view ?? {}) === groupKey(winner);
   return own.runningCount >= own.voters.length && knownPeers(state).some(isContact);
