@@ -2,16 +2,12 @@
 import { readFileSync } from 'node:fs';
 import { runText, type Run } from './sections.ts';
 
-/**
- * The title of each row, in the order of the page, and the peers beside it. Only runs of 0.9.0 have the rows "with a
- * cluster key".
- */
+/** The title of each row, in the order of the page, and the peers beside it. */
 export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] = [
   ['Membership: crash known to all of 5 members', 'Serf'],
   ['Membership: crash known to all of 5 members, without a key', 'with a key'],
   ['Group of 4: agreed message of 100 bytes', 'corosync', 'NATS'],
   ['Group of 4: agreed message of 100 bytes, without a key', 'with a key'],
-  ['Group of 4: agreed message of 100 bytes, with a cluster key'],
   ['Group of 4: agreed message of 100 bytes, latency', 'corosync', 'NATS'],
   ['Group of 4: safe message of 100 bytes'],
   ['Group of 4: pause in deliveries after the leader is killed'],
@@ -20,7 +16,6 @@ export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] 
   ['Log: write, 64 clients', 'etcd'],
   ['Log: write, 64 clients, without a key', 'etcd', 'with a key'],
   ['Log: write, 64 clients, only grp waits for fsync', 'NATS'],
-  ['Log: write, 64 clients, with a cluster key'],
   ['Log: pause in writes after the leader is killed', 'etcd'],
   ['Chat: message, 64 clients', 'etcd'],
   ['Chat: message, 64 clients, without a key', 'etcd', 'with a key'],
@@ -41,7 +36,6 @@ export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] 
   ['Files: put 512 MiB', 'Ceph'],
   ['Files: get 512 MiB', 'Ceph'],
   ['Files: get 512 MiB, without a key', 'with a key'],
-  ['Files: get 512 MiB with a cluster key'],
   ['Memory: idle node with the key-value store', 'etcd'],
   // Only a run with --long has the others.
   ['Memory: idle program with openKv and a thread', 'no thread'],
