@@ -105,7 +105,10 @@ function workingRival(state: GroupState, ownView: () => GroupFacts): KnownPeer |
   return areIdsFinal && view.leader !== undefined ? rival : undefined;
 }
 
-/** The `successorMark` in the id of a recovered group, which names its predecessor. Other groups have none. */
+/**
+ * The `successorMark` in the id of a recovered group, which names its predecessor. Other groups have none, and nor do
+ * those that an early release recovered.
+ */
 function predecessorOf({ groupId }: GroupFacts): string | undefined {
   return groupId?.value.split('.')[1];
 }
