@@ -32,7 +32,9 @@ export async function startCluster(command: string, parent: string, { role, size
   return {
     grp,
     keyFlags,
+    /** The ids of the processes that were started first. After a restart, use `currentPids`. */
     pids: nodes.map(({ pid }) => pid),
+    currentPids: async () => ((await readState(dir))?.nodes ?? []).map(({ pid }) => pid),
     /** The HTTP API of the first node. */
     http: nodes[0]?.http ?? '',
     connectKv: () => connectKv({ servers: nodes.map(({ http }) => http), keyFile }),

@@ -126,11 +126,18 @@ async function inCluster<Result>(
 }
 
 /** The memory, and the share of a core that a node uses on average. */
-async function watchIdle(pids: readonly number[], forMs = idleMs): Promise<readonly number[]> {
+async function watchIdle(pids: readonly number[]): Promise<readonly number[]> {
   const [before, from] = [readCpuSeconds(pids), performance.now()];
-  await setTimeout(forMs);
+  await setTimeout(idleMs);
   const share = ((readCpuSeconds(pids) - before) * 1_000) / (performance.now() - from) / pids.length;
   return [residentMegabytes(pids), share * 100];
+}
+
+async function untilEachIsIdle(pids: readonly number[]): Promise<void> {
+  for (;;) {
+    const usages = await Promise.all(pids.map((pid) => watchIdle([pid])));
+    if (usages.every(([, percent = 0]) => percent <= idlePercentMax)) return;
+  }
 }
 
 /** Writes the keys in transactions of 100. Then one server crashes and starts again. */
@@ -170,9 +177,10 @@ async function measureObjects(cluster: LocalCluster): Promise<void> {
   await manyAtOnce(objectCount, put, hurriedAtOnce);
   const what = `Start: node with ${objectCount.toLocaleString('en-US')} objects`;
   const grp = async (): Promise<readonly number[]> => {
-    // After a start, a server reports its replicas, and then all write a snapshot.
+    // After a start, a server reports its replicas, and then all write a snapshot. Wait for the restarted server too.
+    // If it crashed before its snapshot, each turn would replay the reports of all earlier turns.
     while ((await client.repairStatus().catch(() => undefined))?.idle !== true) await setTimeout(200);
-    while (((await watchIdle(cluster.pids.slice(1), 1_000))[1] ?? 0) > idlePercentMax);
+    await untilEachIsIdle(await cluster.currentPids());
     return [await restartSeconds(cluster)];
   };
   await measureSides([{ what, unit: 's' }], { grp });
