@@ -4,8 +4,8 @@
 //                              [--direction both|incoming|outgoing] [--alone] [--json]
 //
 // Ten calls a second need 1.6 times that line. It counts the calls that succeed within 5 s, of those that begin 20 s
-// or more after the line has become slow. There is one turn. A slow leader sometimes stays, so repeat a run
-// that surprises you.
+// or more after the line has become slow. There is one turn. A slow leader sometimes keeps leading, so repeat a
+// run before you quote its figure.
 // Needs Linux, root and iproute2. Exit code 8: a limit was missed.
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
