@@ -231,6 +231,18 @@ describe('the balancer', () => {
     expect(balance(master, [4_000, 1e6])[0]).toBeOneOf([200, 400]);
   });
 
+  test('relieves the full server although the copy ends too late to prove the new replica intact', () => {
+    const master = new Master(4, { rebalanceIntervalMs: 100 });
+    putMany(master, 10, ['n2'], { replicas: 1 });
+    master.log.put('f', 1, ['n1', 'n2', 'n3']);
+    master.beat(1, { freeBytes: 0 });
+    master.wait(30_000);
+    master.copiedFirst(1);
+    expect(holdersOf(master)).toEqual(['n1', 'n2', 'n3', 'n4']);
+    master.verified('intact');
+    expect(holdersOf(master)).toEqual(['n2', 'n3', 'n4']);
+  });
+
   test('takes nothing from the only server of a zone, and still balances the others', () => {
     const master = inZones('aab', { rebalanceIntervalMs: 100 });
     putMany(master, 20, ['n1', 'n3'], { replicas: 2 });

@@ -77,6 +77,13 @@ export class Master {
     this.give(...inputs);
   }
 
+  /** Ends the first copy of a blob. Those that were ordered because it was late then fail. */
+  copiedFirst(blob: number): void {
+    const [first, ...later] = this.of('copy').filter(({ order }) => order.blob === blobId(blob));
+    this.copied(first as Of<'copy'>);
+    for (const { order } of later) this.give({ type: 'not-copied', copy: order.copy, problem: 'target-unreachable' });
+  }
+
   verified(finding: CopyFinding): void {
     const { order } = this.of('verify').at(-1) as Of<'verify'>;
     this.give({ type: 'verified', verification: order.verification, finding });

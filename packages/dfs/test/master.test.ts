@@ -479,6 +479,46 @@ function lower(master: Master, replicas: number, blobs = [1]): void {
   master.give({ type: 'applied' });
 }
 
+describe.each([
+  {
+    order: 'verification',
+    begin: () => {
+      const master = withSurplus(1, {}, 2 ** 26);
+      return { master, finish: () => master.verified('intact') };
+    },
+  },
+  {
+    order: 'copy',
+    begin: () => {
+      const master = new Master(4);
+      master.log.put('f', 1, ['n1', 'n2', 'n3'], { bytes: 2 ** 26 });
+      master.give({ type: 'applied' });
+      master.wait(2_500);
+      master.ask({ kind: 'rot-report', node: 'n1', incarnation: 1, blob: blobId(1) });
+      master.verified('bad');
+      master.wait(50);
+      return { master, finish: () => master.copiedFirst(1) };
+    },
+  },
+])('a $order of 64 MiB', ({ begin }) => {
+  test('allows a drop although it was slow', () => {
+    const { master, finish } = begin();
+    master.wait(15_000);
+    finish();
+    expect(holdersOf(master)).toEqual(['n2', 'n3', 'n4']);
+  });
+
+  // Seed 1924 of the simulator.
+  test('allows no drop if its result has waited for a frozen master', () => {
+    const { master, finish } = begin();
+    master.now += 600_000;
+    for (const server of [1, 2, 3, 4]) master.rot(1, server);
+    finish();
+    master.serve(5_000);
+    expect([holdersOf(master), master.machine.status().lost]).toEqual([['n1', 'n2', 'n3', 'n4'], 1]);
+  });
+});
+
 describe('a surplus replica', () => {
   const readersOf = (master: Master) => master.of('verify').map(({ order }) => order.at.id);
 

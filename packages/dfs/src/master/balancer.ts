@@ -78,7 +78,7 @@ export class Balancer {
     const { now, config, proofs } = context;
     for (const [blob, move] of this.#moves) {
       // A finished copy leaves a proof that the new replica is intact. drops.ts discards the proof when the old replica
-      // has been dropped, or when it gives up on dropping it.
+      // has been dropped, when it gives up on dropping it, or when the proof has expired.
       if (repair.isCopying(blob) || proofs.has(blob)) continue;
       this.#moves.delete(blob);
       this.#deleting.push(move);

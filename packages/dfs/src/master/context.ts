@@ -99,9 +99,13 @@ export interface MasterOptions {
 }
 
 /**
- * Evidence that the replica on `node` was intact at the time `at`, because it had just been verified or copied. `asOf`
- * is the log position at which that was ordered. drops.ts needs a proof before it drops another replica of the blob. If
- * the balancer ordered the copy, `leaving` is the server whose replica the copy is meant to replace.
+ * Evidence that the replica on `node` was intact when it was verified or copied. `asOf` is the log position at which
+ * that was ordered. drops.ts needs a proof before it drops another replica of the blob. If the balancer ordered the
+ * copy, `leaving` is the server whose replica the copy is meant to replace.
+ *
+ * The age of a proof counts from `at`, which is when the result arrived, but at most `timeToProve` after the order. A
+ * result can wait for any time in a frozen process, and without that limit it would still count as new. The limit grows
+ * with the size of the blob, because the master cannot tell such a wait from a slow read.
  */
 export interface Proof extends ReplicaAt {
   readonly at: Millis;

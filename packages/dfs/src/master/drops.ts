@@ -12,7 +12,7 @@
 // - Verifying (in `#verifications` and `#busy`). It becomes proven if the replica is intact and no new report about it
 //   has arrived in the meantime, and idle otherwise.
 // - Proven (in `context.proofs`). It becomes dropping if `decide` (rule.ts) wants to drop another replica. It becomes
-//   idle if there is nothing to drop, or the proof expires.
+//   idle if there is nothing to drop, or the proof expires. For a move of the balancer, `#expire` can verify anew.
 // - Dropping (in `context.proofs` and `#busy`). It is proven again when the log responds, so one proof can serve for
 //   several drops.
 import type { Millis } from '@grp/core';
@@ -21,7 +21,7 @@ import type { BlobId, FileServer, ServerId } from '../model.ts';
 import type { CopyFinding, MasterContext, Proof } from './context.ts';
 import { weightOf } from './copy-limits.ts';
 import { isSameReplica, type CorruptionReport, type ReplicaAt } from './corruption.ts';
-import { backoffFactorMax, timeToCopy, type Outcome, type Repair } from './repair.ts';
+import { timeToProve, type Outcome, type Repair } from './repair.ts';
 import { decide, type DropVerdict } from './rule.ts';
 
 /**
@@ -43,6 +43,8 @@ interface Verification extends ReplicaAt {
   readonly weight: number;
   readonly startedAt: Millis;
   readonly deadline: Millis;
+  /** Becomes `Proof.leaving`. */
+  readonly leaving: ServerId | undefined;
 }
 
 export class Drops {
@@ -65,8 +67,9 @@ export class Drops {
     }
     this.#verifyReported(context);
     for (const [blob, proof] of proofs) {
-      if (now - proof.at >= proofRetries * config.retryMs) proofs.delete(blob);
-      else if (!this.#busy.has(blob) && !repair.isCopying(blob)) this.#dropOrDiscardProof(context, proof, repair);
+      if (this.#busy.has(blob) || repair.isCopying(blob)) continue;
+      if (now - proof.at >= proofRetries * config.retryMs) this.#expire(context, proof);
+      else this.#dropOrDiscardProof(context, proof, repair);
     }
   }
 
@@ -92,7 +95,7 @@ export class Drops {
     const ended = this.#verifications.get(verification);
     if (ended === undefined) return;
     const { now, state, corruption, config } = context;
-    const { blob, node, asOf, report, weight, startedAt } = ended;
+    const { blob, node, asOf, report, weight, startedAt, deadline, leaving } = ended;
     this.#verifications.delete(verification);
     this.#busy.delete(blob);
     this.#load.set(node, (this.#load.get(node) ?? 0) - weight);
@@ -101,7 +104,9 @@ export class Drops {
     if (result === 'unknown') this.#avoidedUntil.set(node, now + avoidMs);
     if (!isSameReplica(state, ended) || corruption.ofReplica(state, blob, node) !== report) return;
 
-    if (result === 'intact') context.proofs.set(blob, { blob, node, asOf, at: now });
+    // A late result may have waited for a long time: see `Proof`.
+    const at = Math.min(now, deadline);
+    if (result === 'intact') context.proofs.set(blob, { blob, node, asOf, at, leaving });
     if (result === 'bad' && report === undefined) context.rotReported++;
     // If the verification gave no result, believe a server's claim about its own replica, but discard a mere suspicion.
     const isCorrupt = result === 'bad' || (result === 'unknown' && report?.isCorrupt === true);
@@ -109,6 +114,17 @@ export class Drops {
     const isRefuted = result === 'intact' && report !== undefined;
     if (isCorrupt || isRefuted) corruption.record({ blob, node, asOf, isCorrupt }, { isVerified: true });
     else corruption.forget(blob, node);
+  }
+
+  /**
+   * Discards a proof that is too old. If it belongs to a move of the balancer and the new replica is still there,
+   * verifies that replica again. Without that, `leaving` would be forgotten, and a full server might keep its replica.
+   */
+  #expire(context: MasterContext, proof: Proof): void {
+    const { blob, node, leaving } = proof;
+    context.proofs.delete(blob);
+    if (leaving === undefined) return;
+    if (context.running.has(node) && isSameReplica(context.state, proof)) this.#verify(context, blob, node, leaving);
   }
 
   #verifyReported(context: MasterContext): void {
@@ -163,17 +179,18 @@ export class Drops {
     return (this.#avoidedUntil.get(id) ?? 0) > now;
   }
 
-  #verify(context: MasterContext, blob: BlobId, node: ServerId): void {
+  #verify(context: MasterContext, blob: BlobId, node: ServerId, leaving?: ServerId): void {
     const { state, config, now } = context;
     const { bytes, sha256 } = state.blobs.get(blob) as BlobRecord;
-    const [timeoutMs, weight] = [timeToCopy(config, bytes) * backoffFactorMax, weightOf(config, bytes)];
+    const [timeoutMs, weight] = [timeToProve(config, bytes), weightOf(config, bytes)];
     const order = { verification: context.nextId(), blob, sha256, at: context.server(node) as FileServer, timeoutMs };
     const replica = { blob, node, asOf: state.position, report: context.corruption.ofReplica(state, blob, node) };
 
-    this.#verifications.set(order.verification, { ...replica, weight, startedAt: now, deadline: now + timeoutMs });
+    const deadline = now + timeoutMs;
+    this.#verifications.set(order.verification, { ...replica, weight, startedAt: now, deadline, leaving });
     this.#busy.add(blob);
     this.#load.set(node, (this.#load.get(node) ?? 0) + weight);
-    context.wakeAt(now + timeoutMs);
+    context.wakeAt(deadline);
     context.effects.push({ type: 'verify', order });
   }
 }

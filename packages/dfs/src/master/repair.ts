@@ -33,13 +33,14 @@ import type { CopyVerdict, RunningServers } from './rule.ts';
 export type Outcome = 'started' | 'needs-more' | 'busy' | 'skipped';
 
 interface ActiveCopy extends Charge {
+  readonly startedAt: Millis;
   readonly deadline: Millis;
   /** If the copy is a move of the balancer, the holder whose replica can be dropped afterwards. */
   readonly leaving: ServerId | undefined;
   phase: 'copying' | 'recording';
 }
 
-/** A copy whose target has the replica on disk. `at` is when its acknowledgement arrived. */
+/** A copy whose target has the replica on disk. `at` becomes `Proof.at`. */
 interface StoredCopy {
   readonly active: ActiveCopy;
   readonly ack: Ack;
@@ -58,7 +59,6 @@ interface Retry {
  * time helps, whereas more copies do not.
  */
 const doublingsMax = 2;
-export const backoffFactorMax = 2 ** doublingsMax;
 /** The maximum size of `#late` and of `#retries`. */
 const rememberedMax = 1_024;
 /** The measured speed is trusted once copies have been running for this long. */
@@ -175,7 +175,9 @@ export class Repair {
     // Free the two servers now, so that they can make the next copy while the log records this one.
     if (this.#onTime.has(copy)) this.#limits.freeServerSlots(active);
     active.phase = 'recording';
-    this.#unproposed.push({ active, ack, at: context.now });
+    // A late acknowledgement may have waited for a long time: see `Proof`.
+    const at = Math.min(context.now, active.startedAt + timeToProve(context.config, active.order.bytes));
+    this.#unproposed.push({ active, ack, at });
   }
 
   #find(copy: number): ActiveCopy | undefined {
@@ -318,7 +320,8 @@ export class Repair {
 
     const order = { copy: context.nextId(), blob, bytes, sha256, from, to, epoch: state.position };
     const deadline = now + timeToCopy(config, bytes) * this.#backoffFactor(blob);
-    const active: ActiveCopy = { order, need, weight: weightOf(config, bytes), deadline, leaving, phase: 'copying' };
+    const weight = weightOf(config, bytes);
+    const active: ActiveCopy = { order, need, weight, startedAt: now, deadline, leaving, phase: 'copying' };
     this.#limits.take(context, active);
     this.#onTime.set(order.copy, active);
     this.#targets.set(blob, (this.#targets.get(blob) ?? new Set()).add(to.id));
@@ -352,8 +355,13 @@ export class Repair {
 }
 
 /** Returns the time limit for the first attempt to copy a replica of this size. */
-export function timeToCopy(config: MasterConfig, bytes: number): Millis {
+function timeToCopy(config: MasterConfig, bytes: number): Millis {
   return config.copyTimeoutMs + (bytes * 1_000) / config.copyBytesPerSecondMin;
+}
+
+/** Returns the time limit for verifying a replica of this size, which is also the longest limit that a copy gets. */
+export function timeToProve(config: MasterConfig, bytes: number): Millis {
+  return timeToCopy(config, bytes) * 2 ** doublingsMax;
 }
 
 function deleteOldest<Key>(map: Map<Key, unknown>): void {
