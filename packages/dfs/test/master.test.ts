@@ -506,6 +506,7 @@ describe.each([
     master.wait(15_000);
     finish();
     expect(holdersOf(master)).toEqual(['n2', 'n3', 'n4']);
+    expect(master.of('propose').at(-1)).toMatchObject({ expiresAt: master.now + 5_000 });
   });
 
   // Seed 1924 of the simulator.

@@ -66,6 +66,27 @@ describe('commands', () => {
     expect(repliesOf(service.apply(effects[1])).map((reply) => 'version' in reply && reply.version)).toEqual([6, 7, 8]);
   });
 
+  // Seed 4645 of the simulator.
+  test.each([
+    { waitedMs: 4_999, holders: ['n2'] },
+    { waitedMs: 5_000, holders: ['n1', 'n2'] },
+  ])('of the master have no effect once they have expired (after $waitedMs of 5000 ms)', ({ waitedMs, holders }) => {
+    const service = new Service({ entriesInFlightMax: 1 });
+    service.log.put('f', 1, ['n1', 'n2'], { replicas: 1 });
+    const [first] = service.give(service.ask(2, service.commit(2)));
+    const fences = { incarnation: 1, onlyExcess: true, asOf: service.log.meta.state.position };
+    const command = { kind: 'drop-holder', blob: blobId(1), node: 'n1', ...fences } as const;
+    service.give({ type: 'command', ticket: 1, command, expiresAt: 5_000 }, service.ask(3, service.commit(3)));
+
+    service.now += waitedMs;
+    const effects = service.apply(service.apply(first)[1]);
+    expect(effects).toMatchObject([
+      { type: 'result', ticket: 1 },
+      { ticket: 3, reply: { kind: 'committed' } },
+    ]);
+    expect(service.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(holders);
+  });
+
   test('of the master that list many replicas are spread over several entries', () => {
     const service = new Service({ entryBytesMax: 256 });
     const items = [1, 2].map((number) => ({ blob: blobId(number), ack: { node: 'n1', incarnation: 1, epoch: 1 } }));

@@ -84,6 +84,11 @@ test('a drop may commit late, although all replicas have become corrupt since it
   expect(report?.violations).toEqual([]);
 });
 
+test('a drop that has waited in the queue of a paused master is not proposed', () => {
+  const options = { seed: 4_645, nodeCount: 6, durationMs: 15_000, loss: 0.05 };
+  expect(dfs.run('chaos', options).violations).toEqual([]);
+});
+
 test('a small file is repaired from the log if its only replica is corrupt', () => {
   expect(dfs.run('repair', { seed: 412, nodeCount: 6, durationMs: 15_000 }).violations).toEqual([]);
 });

@@ -17,6 +17,7 @@ import { failed, type MetaReply } from '../messages.ts';
 import type { Ack, BlobId, FileServer, ServerId } from '../model.ts';
 import type { MasterRequest } from '../service/requests.ts';
 import { Deadlines, type Millis } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { MasterConfig, ServiceConfig } from '../config.ts';
 import type { BlobGroup } from '../meta/blob-table.ts';
 import type { DfsMeta } from '../meta/meta.ts';
@@ -85,7 +86,7 @@ export interface VerifyOrder {
 
 /** The effects that `MasterMachine` asks its caller to perform, in order. */
 export type MasterEffect =
-  | { readonly type: 'propose'; readonly ticket: number; readonly command: Command }
+  | { readonly type: 'propose'; readonly ticket: number; readonly command: Command; readonly expiresAt?: Millis }
   | { readonly type: 'reply'; readonly ticket: number; readonly reply: MetaReply }
   | { readonly type: 'copy'; readonly order: CopyOrder }
   | { readonly type: 'verify'; readonly order: VerifyOrder }
@@ -213,16 +214,16 @@ export class MasterContext {
   /**
    * Proposes a command to the log, and later passes its result to `onResult`. If a proposal with the same key is in
    * flight or cooling down, the command is discarded and `onResult` is not called. Callers can therefore propose the
-   * same command in every step until it has taken effect.
+   * same command in every step until it has taken effect. A command that is still queued at `expiresAt` has no effect.
    */
-  propose(key: string, command: Command, onResult?: (result: Result | undefined) => void): void {
+  propose(key: string, command: Command, onResult?: (result: Result | undefined) => void, expiresAt?: Millis): void {
     if (this.#proposedKeys.has(key)) return;
     const cooldownEndsAt = this.#cooldowns.get(key);
     if (cooldownEndsAt !== undefined) return this.wakeAt(cooldownEndsAt);
     const ticket = this.nextId();
     this.#proposedKeys.add(key);
     this.#proposals.set(ticket, { key, onResult });
-    this.effects.push({ type: 'propose', ticket, command });
+    this.effects.push({ type: 'propose', ticket, command, ...defined({ expiresAt }) });
   }
 
   isProposed(key: string): boolean {

@@ -5,7 +5,8 @@
 //
 // Invariant: the master drops a replica only with a recent "proof" that one of the replicas it retains is intact. The
 // proof is either a verification, or a copy that the retaining server has just fetched and checked. For example, if
-// both replicas of a blob are corrupt in different blocks, neither passes its verification, and so both are kept.
+// both replicas of a blob are corrupt in different blocks, neither passes its verification, and so both are kept. A
+// drop that has been handed to Raft cannot be withdrawn, however, and may be committed after its proof has expired.
 //
 // A blob is in one of four states:
 // - Idle. `start` or an unverified corruption report makes it verifying, and a finished copy makes it proven.
@@ -160,7 +161,9 @@ export class Drops {
     const { id: node, incarnation } = context.server(verdict.node) as FileServer;
     const fences = { incarnation, onlyExcess: verdict.need === 'surplus', asOf: state.position };
     const key = `drop ${blob} ${node}`;
-    context.propose(key, { kind: 'drop-holder', blob, node, ...fences }, () => this.#busy.delete(blob));
+    // The proof goes on ageing while the command waits for a log entry, so that wait is limited too.
+    const expiresAt = context.now + proofRetries * context.config.retryMs;
+    context.propose(key, { kind: 'drop-holder', blob, node, ...fences }, () => this.#busy.delete(blob), expiresAt);
     if (context.isProposed(key)) this.#busy.add(blob);
   }
 

@@ -76,8 +76,10 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     switch (input.type) {
       case 'request':
         return this.#onRequest(input);
-      case 'command':
-        return this.#writes.add({ ticket: input.ticket, command: input.command, request: undefined });
+      case 'command': {
+        const { ticket, command, expiresAt } = input;
+        return this.#writes.add({ ticket, command, expiresAt, request: undefined });
+      }
       case 'proposed':
         return this.#onProposed(input.entry, input.answer);
       case 'not-proposed':
@@ -206,7 +208,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   #sendEntries(now: Millis): void {
-    for (let next = this.#writes.startEntry(); next !== undefined; next = this.#writes.startEntry()) {
+    for (let next = this.#writes.startEntry(now); next !== undefined; next = this.#writes.startEntry(now)) {
       this.#deadlines.set(next.entry, now + this.#options.config.requestTimeoutMs);
       this.#effects.push({ type: 'propose', entry: next.entry, bytes: next.bytes });
     }

@@ -2,6 +2,7 @@
 //
 // Requests and their results are matched by number. A `ticket` identifies a request, or a command of the master (the
 // part of the leader that repairs replicas). `entry` identifies a proposed log entry, and `barrier` a read barrier.
+import type { Millis } from '@grp/core';
 import type { Command, Result } from '../meta/commands.ts';
 import type { MetaReply, MetaRequest } from '../messages.ts';
 
@@ -26,7 +27,7 @@ export type RequestInput =
       readonly isCurrent?: boolean;
     }
   /** A command that this node's master wants to have proposed. */
-  | { readonly type: 'command'; readonly ticket: number; readonly command: Command }
+  | { readonly type: 'command'; readonly ticket: number; readonly command: Command; readonly expiresAt?: Millis }
   /** The entry is committed and applied. `answer` has the encoded results of its commands. */
   | { readonly type: 'proposed'; readonly entry: number; readonly answer: Uint8Array }
   /** The proposal has failed. Depending on `failure`, the entry may still be committed later. */

@@ -402,7 +402,7 @@ export class MetaMachines {
   #performMasterEffect(effect: MasterEffect): void {
     const master = this.#master;
     if (effect.type === 'propose') {
-      this.#requests.push({ type: 'command', ticket: effect.ticket, command: effect.command });
+      this.#requests.push({ ...effect, type: 'command' });
     } else if (effect.type === 'reply') this.#reply(effect.ticket, effect.reply);
     else if (effect.type === 'copy') {
       // `copy`, like `verification` and `deletion` below, is the number by which the master recognizes its order.

@@ -8,6 +8,7 @@
 // The log recognizes a duplicate by its request id, but remembers only recent ids. So a write can be "positioned": it
 // carries `since`, a position from before its first attempt. Such a write is "settled" without being applied if the log
 // already has its result, or if ids after `since` may have been forgotten (`too-old`).
+import type { Millis } from '@grp/core';
 import type { ServiceConfig } from '../config.ts';
 import type { MetaReply, MetaRequest, RequestOf } from '../messages.ts';
 import { encodeCommands, type Command } from '../meta/commands.ts';
@@ -22,6 +23,7 @@ const itemBytes = 128;
  * far below raft's limit of 1 MiB.
  */
 const entryCharactersMax = 65_536;
+const noOp: Command = { kind: 'add-holders', items: [] };
 
 /** A client's request that has not been answered yet. */
 export interface Call<Request extends MetaRequest = MetaRequest> {
@@ -50,6 +52,8 @@ export interface Waiter {
   readonly overLimit?: InlinePut;
   /** Set if the write is a duplicate or too old (see once.ts). This is its outcome, and `command` is a placeholder. */
   readonly settled?: Settled;
+  /** If the command is still queued at this time, a no-op takes its place, so that it still gets a result. */
+  readonly expiresAt?: Millis | undefined;
 }
 
 interface WriteQueueOptions {
@@ -82,14 +86,16 @@ export class WriteQueue {
   }
 
   /** Returns the next entry to propose, which is then in flight, or undefined if there is none for now. */
-  startEntry(): { readonly entry: number; readonly bytes: Uint8Array } | undefined {
+  startEntry(now: Millis): { readonly entry: number; readonly bytes: Uint8Array } | undefined {
     if (this.#queued.length === 0 || this.#inFlight.size >= this.#options.config.entriesInFlightMax) return undefined;
     const count = this.#decidableCount(this.#fittingCount());
     // If the first command cannot be decided yet, wait for the entries in flight. If none is in flight, `#inDoubtTo` is
     // blocking it. Then propose an empty entry, which clears the doubt once it is applied.
     if (count === 0 && this.#inFlight.size > 0) return undefined;
 
-    const waiters = this.#queued.splice(0, count).map((waiter) => this.#decide(waiter));
+    const waiters = this.#queued
+      .splice(0, count)
+      .map((waiter) => (now < (waiter.expiresAt ?? Infinity) ? this.#decide(waiter) : { ...waiter, command: noOp }));
     const entry = this.#nextNumber();
     this.#lastEntry = entry;
     this.#inFlight.set(entry, waiters);
@@ -214,7 +220,7 @@ function bytesOf(command: Command): number {
  * that the results line up with `waiters`.
  */
 function commandsOf(waiters: readonly Waiter[]): readonly Command[] {
-  if (waiters.length === 0) return [{ kind: 'add-holders', items: [] }];
+  if (waiters.length === 0) return [noOp];
 
   const commands = waiters.map(({ command }) => command);
   for (const { request } of waiters) {
