@@ -13,7 +13,8 @@
 // - Verifying (in `#verifications` and `#busy`). It becomes proven if the replica is intact and no new report about it
 //   has arrived in the meantime, and idle otherwise.
 // - Proven (in `context.proofs`). It becomes dropping if `decide` (rule.ts) wants to drop another replica. It becomes
-//   idle if there is nothing to drop, or the proof expires. For a move of the balancer, `#expire` can verify anew.
+//   idle if there is nothing to drop, or the proof expires. A blob that the balancer is moving may instead go back to
+//   verifying: see `#expire`.
 // - Dropping (in `context.proofs` and `#busy`). It is proven again when the log responds, so one proof can serve for
 //   several drops.
 import type { Millis } from '@grp/core';
@@ -26,8 +27,8 @@ import { timeToProve, type Outcome, type Repair } from './repair.ts';
 import { decide, type DropVerdict } from './rule.ts';
 
 /**
- * A proof is valid for this many times `retryMs`. A server whose verification gives no result is avoided for at least
- * as long.
+ * A proof is valid for this many times `retryMs`, and a drop may wait in the write queue for as long. A server whose
+ * verification gives no result is avoided for at least that time.
  */
 const proofRetries = 5;
 /** `start` begins no more verifications while this many proofs are waiting to be used. */

@@ -52,7 +52,7 @@ export interface Waiter {
   readonly overLimit?: InlinePut;
   /** Set if the write is a duplicate or too old (see once.ts). This is its outcome, and `command` is a placeholder. */
   readonly settled?: Settled;
-  /** If the command is still queued at this time, a no-op takes its place, so that it still gets a result. */
+  /** If the command is still queued at this time, it is replaced by a no-op, whose result goes to the master. */
   readonly expiresAt?: Millis | undefined;
 }
 
