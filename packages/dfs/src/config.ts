@@ -112,7 +112,10 @@ export const masterConfig = defineConfig(
     repairBytesPerSecond: setting(209_715_200, 'bytes', [1, 1_099_511_627_776]),
     /** How many bytes may be copied in a burst before repairBytesPerSecond applies. */
     repairBurstBytes: setting(67_108_864, 'bytes', [1, 1_099_511_627_776]),
-    /** How long the master avoids a server after a failed copy, and waits before it retries a failed deletion. */
+    /**
+     * How long the master avoids a server after a failed copy, and waits before it retries a failed deletion. Surplus
+     * and corrupt replicas are kept while writes wait for more than five times as long.
+     */
     retryMs: setting(1_000, 'ms', [1, 3_600_000]),
     /** The maximum number of replicas that one request tells a server to delete. */
     deletionsPerRequestMax: setting(1_000, 'count', [1, 10_000]),
