@@ -113,8 +113,9 @@ export const masterConfig = defineConfig(
     /** How many bytes may be copied in a burst before repairBytesPerSecond applies. */
     repairBurstBytes: setting(67_108_864, 'bytes', [1, 1_099_511_627_776]),
     /**
-     * How long the master avoids a server after a failed copy, and waits before it retries a failed deletion. Surplus
-     * and corrupt replicas are kept while writes wait for more than five times as long.
+     * How long the master avoids a server after a failed copy, and waits before it retries a failed deletion. If writes
+     * are queued for longer than five times retryMs, the master stops deleting surplus and corrupt replicas until the
+     * load falls.
      */
     retryMs: setting(1_000, 'ms', [1, 3_600_000]),
     /** The maximum number of replicas that one request tells a server to delete. */
