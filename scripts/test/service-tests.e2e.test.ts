@@ -3,6 +3,7 @@ import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
+import { manualRoot } from '../../packages/cli/test/released/last-release.ts';
 import { projectForPrograms, readPrograms } from '../release/readme-programs.ts';
 
 const root = resolve(import.meta.dirname, '../..');
@@ -10,7 +11,7 @@ const project = projectForPrograms();
 afterAll(() => rmSync(project, { recursive: true, force: true }));
 symlinkSync(join(root, 'node_modules/vitest'), join(project, 'node_modules/vitest'));
 
-const programs = readPrograms(join(root, 'docs/service.md')).filter(({ code }) => code.includes("from 'vitest'"));
+const programs = readPrograms(join(manualRoot, 'docs/service.md')).filter(({ code }) => code.includes("from 'vitest'"));
 for (const { line, code } of programs) {
   const file = join(project, `line-${line}.mjs`);
   writeFileSync(file, code);

@@ -16,30 +16,7 @@ export interface ManualException {
   readonly step: string;
 }
 
-const keyless = {
-  reason: 'Without a key, any machine on the network could join the cluster, and read or change everything.',
-  step: 'Set `GRP_INSECURE=1` for every node, for every program that embeds one, and for every client that sends a token or password to another host.',
-};
-
-// The flag and the option have the same effect as the variable, and leave the first words of a command as they are.
-export const manualExceptions: readonly ManualException[] = [
-  {
-    file: 'docs/jobs.md',
-    before: 'bind: process.env.ADDRESS,',
-    after: 'bind: process.env.ADDRESS, insecure: true,',
-    ...keyless,
-  },
-  { file: 'README.md', before: '--bind 0.0.0.0', after: '--bind 0.0.0.0 --insecure', ...keyless },
-  {
-    file: 'README.md',
-    before: 'prints: All 3 nodes work. The cluster tolerates 1 failure.',
-    after: 'prints: 3 nodes, 3 running, 3 ready',
-    reason: 'A cluster that anybody can join is no longer reported as being without problems.',
-    step: 'The cluster is now as open as before, and `grp top` says so.',
-  },
-  { file: 'docs/systems/messenger.md', before: '--bind 0.0.0.0', after: '--bind 0.0.0.0 --insecure', ...keyless },
-  { file: 'docs/systems/messenger.md', before: '--tracker server1', after: '--tracker server1 --insecure', ...keyless },
-];
+export const manualExceptions: readonly ManualException[] = [];
 
 /**
  * Returns the text of the exception's file after the edit.

@@ -15,7 +15,7 @@ const alone = (code: string): string => code.replace(/join: (?:hosts|\[.*?\]),\s
 
 export const fragments: readonly Fragment[] = [
   { page: 'README.md', marker: /openSwim/, run: { never: "it runs with the page's commands" } },
-  { page: 'docs/tutorials/developer.md', marker: /openKv/, run: { never: "it runs with the page's commands" } },
+  { page: 'docs/tutorials/developer.md', marker: /openNode/, run: { never: "it runs with the page's commands" } },
   {
     page: 'docs/jobs.md',
     marker: /sendInvoices/,
@@ -32,6 +32,7 @@ export const fragments: readonly Fragment[] = [
       if (value !== 'blue') throw new Error(value);
       ${terminate}`,
   },
+  { page: 'docs/service.md', marker: /from 'vitest'/, run: { never: 'service-tests.e2e.test.ts runs it' } },
   { page: 'docs/service.md', marker: /connectEtcd/, run: { never: 'it needs etcd with TLS' } },
   { page: 'docs/service.md', marker: /serveKvThread/, run: { never: "it is a bundle's entry for the store's thread" } },
   { page: 'docs/details/service.md', marker: /serveKvThread/, run: { never: 'it is such an entry, too' } },
@@ -43,8 +44,8 @@ export const fragments: readonly Fragment[] = [
   },
   {
     page: 'docs/frameworks.md',
-    marker: /grpKv \?\?= openKv/,
-    run: (code) => `${code.replace('openKv({', `$& bind: '127.0.0.1:0',`)}\nawait (await getKv()).close();`,
+    marker: /openNode/,
+    run: (code) => `${code.replace('openNode({', `$& bind: '127.0.0.1:0',`)}\nawait (await getKv()).close();`,
   },
   {
     page: 'docs/frameworks.md',
