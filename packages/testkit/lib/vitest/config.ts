@@ -26,7 +26,7 @@ const shared = {
 /** The settings for tests that open no sockets and use virtual time: state machines, codecs and simulations. */
 const unit = {
   ...shared,
-  setupFiles: script('forget-warnings.ts'),
+  setupFiles: script('clean-process.ts'),
   execArgv: [
     ...shared.execArgv,
     '--disable-warning=GrpWarning', // Many tests provoke these warnings. Listeners still receive them.
@@ -47,7 +47,7 @@ const e2e = {
   ...shared,
   pool: 'forks',
   globalSetup: script('test-run.ts'),
-  setupFiles: [script('forget-warnings.ts'), script('test-file.ts')],
+  setupFiles: [script('clean-process.ts'), script('test-file.ts')],
   // With the compile cache, a process that runs from the sources starts a third sooner. The unit tests run first, and
   // have already filled the cache.
   env: { NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/node') },
