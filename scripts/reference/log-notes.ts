@@ -234,7 +234,7 @@ export const logNotes: Readonly<Record<string, Note>> = {
   ],
   'network.listener-failed': callback,
   'network.unsealed': [
-    'For `no-key`, check that the peer is yours, and only then give it the [cluster key](../security.md#set-up-a-cluster-key). A single `old-handshake` can come from a restart of the peer. If that or `altered` repeats, check the release of the peer, and find out what interferes with the traffic.',
+    'For `no-key`, check that the peer is yours, and only then give it the [cluster key](../security.md#set-up-a-cluster-key). If `altered` repeats, find out what interferes with the traffic.',
   ],
   'node.address-unwritten': ['The node may choose a different address at its next start.', writable],
   'node.advertised-bridge': [

@@ -120,7 +120,7 @@ test('node start shows the usual flags, and the others with --all', async () => 
   expect((await grp('node', 'start', '--help', '--all')).stdout).toContain('--log-level');
 });
 
-test('help leaves out second names, and a flag without an effect', async () => {
+test('help leaves out second names, and a flag that the command refuses', async () => {
   expect((await grp('help', 'commands')).stdout).not.toMatch(/reset_time| del /);
-  expect((await grp('node', 'start', '--help', '--all')).stdout).not.toMatch(/--old-handshake|--tls-ca /);
+  expect((await grp('node', 'start', '--help', '--all')).stdout).not.toMatch(/--tls-ca /);
 });

@@ -74,20 +74,3 @@ test("the chat's GRP_SERVERS and the words of a locked command do not disturb kv
   vi.stubEnv('GRP_SERVERS', '127.0.0.1:1');
   expect(await expectFailure('kv:lock', ['a', ...wrongNode, '--', 'job', '--once'])).toMatchObject(accepted);
 });
-
-test('--old-handshake refuse stops a node that has no key', async () => {
-  const argv = ['--role', 'swim', '--bind', '127.0.0.1:0', '--old-handshake', 'refuse'];
-  expect(await expectFailure('node:start', argv)).toMatchObject({
-    code: 2,
-    text: expect.stringContaining('no cluster key'),
-  });
-});
-
-test('--old-handshake accepts only refuse', async () => {
-  expect(await start('--old-handshake', 'refuse')).toMatchObject(accepted);
-  const refused = { code: 2, text: expect.stringMatching(/"refuse".*Remove this setting/s) };
-  expect(await start('--old-handshake', 'accept')).toMatchObject(refused);
-  expect(await start('--config', await configWith('old-handshake: accept\n'))).toMatchObject(refused);
-  vi.stubEnv('GRP_OLD_HANDSHAKE', 'accept');
-  expect(await start()).toMatchObject(refused);
-});

@@ -172,7 +172,7 @@ test('a stale read that waits for a restore fails when the restore does', async 
 test('servers with a key serve only those who have it', async () => {
   const addresses = await freeAddresses(['a']);
   const key = new Uint8Array(32).fill(7);
-  const server = await open('a', addresses, { keys: [key], oldHandshake: 'refuse' });
+  const server = await open('a', addresses, { keys: [key] });
   expect(await server.propose({ name: 'n', add: 1 })).toBe(1);
   expect(await connect(addresses, key).propose({ name: 'n', add: 1 })).toBe(2);
   const unknownClient = connectRaft({ servers: Object.values(addresses), timeoutMs: 300 });

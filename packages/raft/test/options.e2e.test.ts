@@ -110,7 +110,6 @@ test.each([
   [{ keys: null }, 'ARGUMENT_INVALID'],
   [{ key: new Uint8Array(16) }, 'OPTION_UNKNOWN'],
   [{ folder: 'data' }, 'OPTION_UNKNOWN'],
-  [{ oldHandshake: 'accept' }, 'ARGUMENT_INVALID'],
   [{ stateMachine: { ...machine(), version: '1.2.0' } }, 'ARGUMENT_INVALID'],
   [{ keys: ['c2hvcnQ='] }, 'KEY_SIZE'],
   [{ keyFile: 'key.txt' }, 'KEY_FILE_UNUSABLE'],

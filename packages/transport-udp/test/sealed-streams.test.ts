@@ -1,4 +1,4 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { ByteStream, Keyring } from '@grp/core';
 import { sealStreams } from '../src/index.ts';
 import { far, HandClock, Heard, keyA, keyB, Pair, ring } from './support/pair.ts';
@@ -197,32 +197,12 @@ describe('sealed streams', () => {
     expect(await client.closed).toBe('reset');
   });
 
-  test('refuse the old handshake without a response, and do not take its dialer for one without the key', async () => {
-    const pair = new Pair();
-    const [logger, onRefused, accept] = [{ log: vi.fn<() => void>() }, vi.fn<() => void>(), vi.fn<() => undefined>()];
-    sealStreams({ streams: pair, keyring: ring(keyA), logger, onRefused }).onAccept(accept);
-    const dialer = new Heard();
-    pair.dial(far, dialer.handlers).write(Buffer.concat([Buffer.from('GRPS\u0001'), Buffer.alloc(48)]));
-    expect([await dialer.closed, pair.received]).toEqual(['reset', []]);
-    expect(logger.log.mock.calls).toEqual([
-      ['warn', 'network.unsealed', { peer: far, why: 'old-handshake', count: 1 }],
-    ]);
-    expect([onRefused.mock.calls, accept.mock.calls]).toEqual([[], []]);
-  });
-
   test('do not dial again after a connection was closed without a response', async () => {
     const pair = new Pair();
     pair.onAccept((stream) => ({ onData: () => stream.abort() }));
     const dialer = new Heard();
     sealStreams({ streams: pair, keyring: ring(keyA) }).dial(far, dialer.handlers);
     expect([await dialer.closed, pair.dials]).toEqual(['reset', 1]);
-  });
-
-  test('take oldHandshake only with the value "refuse"', () => {
-    const seal = (oldHandshake: string) => () =>
-      sealStreams({ streams: new Pair(), keyring: ring(keyA), oldHandshake: oldHandshake as 'refuse' });
-    expect(seal('refuse')).not.toThrow();
-    expect(seal('accept')).toThrow(/oldHandshake.*refuse/);
   });
 
   test('end when no proof comes in time, or when too many others wait for theirs; the log says so once a minute', async () => {

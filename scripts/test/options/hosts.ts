@@ -42,7 +42,6 @@ import {
   type Effects,
   type Options,
 } from './effect.ts';
-import { oldHandshake } from './members.ts';
 import { fileWith, token } from './services.ts';
 
 /** Its service is what a role gets from its host. */
@@ -139,7 +138,6 @@ export const hostEffects: Effects<Host> = {
   keys: encrypts(() => keys),
   keyFile: encrypts((scene) => fileWith(scene, base64)),
   keyring: encrypts(() => new Keyring({ aead: nodeAead(), random: systemRandom(), keys })),
-  oldHandshake,
   async insecure({ open }) {
     const exposed = { bind: `${anyHost}:0`, advertise: '127.0.0.1' };
     await expect(createHost({ ...exposed, roles: [swim()] })).rejects.toMatchObject({ code: 'PORT_UNPROTECTED' });

@@ -89,12 +89,6 @@ export function sealedBy<Handle>(addressOf: (handle: Handle) => string): Effect<
   };
 }
 
-/** The option has one value, which is also the default. */
-export const oldHandshake: Effect<unknown> = async ({ open }) => {
-  await open({ keys, oldHandshake: 'refuse' });
-  await expect(open({ keys, oldHandshake: 'accept' })).rejects.toThrow('oldHandshake must be "refuse"');
-};
-
 /** Only a handle with streams needs the TCP port of its address. */
 const streams: Effect<unknown> = async ({ open, scene }) => {
   const address = await freeAddress();
@@ -139,7 +133,6 @@ const ofLinks: Effects<OpenedLinks> = {
   insecure,
   config: settings(linkConfig),
   ...keyEffects(sealedBy(({ self }) => self)),
-  oldHandshake,
   streams,
 };
 
@@ -199,7 +192,6 @@ const ofGroup: Effects<Group> = {
   config: settings(gmsConfig),
   heartbeat: settings(heartbeatConfig),
   ...keyEffects(sealedBy(ownAddress)),
-  oldHandshake,
   async codec({ open }) {
     const group = await open({ codec: jsonCodec });
     await group.join();
@@ -237,7 +229,6 @@ const ofOrdering: Effects<Opened<typeof openOrdering>> = {
   order: shown('causal', ({ order }) => order),
   config: settings(orderingConfig),
   ...keyEffects(sealedBy(ownAddress)),
-  oldHandshake,
   streams,
   async members({ open }) {
     const address = await freeAddress();

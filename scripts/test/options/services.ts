@@ -50,7 +50,7 @@ import {
   type Effects,
   type Options,
 } from './effect.ts';
-import { ofNetwork, oldHandshake, reportingOf } from './members.ts';
+import { ofNetwork, reportingOf } from './members.ts';
 
 /** The address of a server that never responds. */
 async function silentServer(scene: Scene): Promise<string> {
@@ -217,7 +217,6 @@ const ofRaft: Effects<RaftServer> = {
   group: servesClient('tea'),
   ...keyEffects(servesClient(keys)),
   insecure: lifts('PORT_UNPROTECTED', { bind: `${anyHost}:0` }),
-  oldHandshake,
   autopilot: shownIn('raft/test/operations.e2e.test.ts', { autopilot: true }),
   onFault: shownIn('raft/test/options.e2e.test.ts', { onFault: nothing }),
   id: async ({ open }) =>
@@ -262,7 +261,6 @@ const ofRaftClient: Effects<RaftClient> = {
   servers: async (use) => reaches(undefined, {})({ ...use, name: 'group' }),
   group: reaches('tea'),
   ...keyEffects(reaches(keys)),
-  oldHandshake,
   timeoutMs: async ({ open, scene }) =>
     givesUp((await open({ servers: [await silentServer(scene)], timeoutMs: 50 })).propose('add')),
   async label({ open, scene }) {

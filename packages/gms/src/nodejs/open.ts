@@ -41,7 +41,6 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
     heartbeat: is.recordOf(is.anything),
     ...keyOptionChecks,
     insecure: is.boolean,
-    oldHandshake: is.oneOf('refuse'),
   };
   const { heartbeat, ...checked } = checkOpenOptions('openGroup', options, checks);
   const timings = heartbeatConfig.resolve(heartbeat); // may throw, so do it before opening the socket

@@ -56,7 +56,6 @@ export const commonChecks: OptionChecks<CommonOptions> = {
   keyring: secret(is.objectWith('seal', 'open', 'keys', 'onChange')),
   keyFile: secret(file),
   insecure: is.boolean,
-  oldHandshake: is.oneOf('refuse'),
   label: is.string,
   preset: is.oneOf('local', 'lan', 'wan'),
   tlsNames: is.listOf(is.string),

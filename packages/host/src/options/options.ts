@@ -95,8 +95,6 @@ export interface CommonOptions extends OpenOptions {
    * with a key then also accepts clients without TLS unless it has `tlsCert`, and an API on loopback needs no key.
    */
   readonly insecure?: boolean | undefined;
-  /** Has no effect, because encrypted streams always use TLS. It is refused on a node without a cluster key. */
-  readonly oldHandshake?: 'refuse' | undefined;
   /** The name of the cluster. Members with different labels ignore each other. */
   readonly label?: string | undefined;
   /** The set of timings for the membership protocol and for Raft elections (default `lan`). */

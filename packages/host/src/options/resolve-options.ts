@@ -47,9 +47,6 @@ export async function resolveOptions(
   checkPorts('advertise', tryParseAddress(given.advertise ?? '')?.port ?? 0, offsetMax);
   checkExpect(given, roles, cluster);
   const hasKey = (given.keys ?? given.keyFile ?? given.keyring) !== undefined;
-  if (given.oldHandshake !== undefined && !hasKey) {
-    throw invalidOption('oldHandshake', 'this node has no cluster key, so it encrypts nothing: give it a key file');
-  }
   allowList(given.allowClients); // throws for an invalid range
   const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile, { hasKey });
   const tls = await readTls(given);

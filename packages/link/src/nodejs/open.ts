@@ -34,8 +34,6 @@ export interface OpenLinksOptions extends NetworkOptions {
   readonly config?: Partial<LinkSettings> | undefined;
   /** Whether to use TCP, on the same port number, for peers that get many messages. Default: false. */
   readonly streams?: boolean | undefined;
-  /** Has no effect, because encrypted streams always use TLS. */
-  readonly oldHandshake?: 'refuse' | undefined;
 }
 
 /**
@@ -53,9 +51,8 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
     insecure: is.boolean,
     config: is.recordOf(is.anything),
     streams: is.boolean,
-    oldHandshake: is.oneOf('refuse'),
   });
-  const { keys, keyFile, insecure, config, oldHandshake: _, streams: wantsStreams = false, ...given } = checked;
+  const { keys, keyFile, insecure, config, streams: wantsStreams = false, ...given } = checked;
   const { onError } = given;
   const keyring = keyringOf(keysOf('openLinks', { keys, keyFile }));
   // Streams are only an optimization, so a runtime that cannot encrypt them (Bun, Deno) falls back to datagrams.

@@ -120,7 +120,6 @@ const membersCheck = is.listOf(
 const checks = {
   ...keyOptionChecks,
   insecure: is.boolean,
-  oldHandshake: is.oneOf('refuse'),
   streams: is.boolean,
   order: { ...orderingChecks.order, isRequired: false },
   sequencer: orderingChecks.sequencer,

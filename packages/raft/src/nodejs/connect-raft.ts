@@ -77,7 +77,7 @@ export function connectRaft<Command = unknown, Answer = unknown, Query = Command
   options: ConnectRaftOptions,
 ): RaftClient<Command, Answer, Query, Result> {
   const checked = checkOptions('connectRaft', options, connectChecks, { meant: { key: 'keys' } });
-  const { signal, keys: _keys, keyFile: _keyFile, oldHandshake: _oldHandshake, codec = jsonCodec, ...own } = checked;
+  const { signal, keys: _keys, keyFile: _keyFile, codec = jsonCodec, ...own } = checked;
   signal?.throwIfAborted();
   const streams = clientProtection('connectRaft', checked)(dialStreams());
   return new RaftClient({ streams, clock: systemClock(), resolve, ownsStreams: true }, { ...own, codec });

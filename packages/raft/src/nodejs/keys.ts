@@ -17,15 +17,12 @@ export interface KeyOptions {
    * reads it again for each new connection, so it follows a rotation.
    */
   readonly keyFile?: string | URL | undefined;
-  /** Has no effect, because encrypted streams always use TLS. */
-  readonly oldHandshake?: 'refuse' | undefined;
 }
 
 export const keyChecks: OptionChecks<KeyOptions> = {
   // `protection` validates the keys instead, so that `null` is rejected rather than treated as "no key".
   keys: secret(is.anything),
   keyFile: keyOptionChecks.keyFile,
-  oldHandshake: is.oneOf('refuse'),
 };
 
 const keysCheck = secret(is.listOf(keyCheck, { min: 1 }));

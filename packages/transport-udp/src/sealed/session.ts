@@ -5,9 +5,8 @@
  * Why this side refuses a stream:
  * - `no-key`: the peer has none of our keys.
  * - `altered`: bytes of the stream were changed in transit.
- * - `old-handshake`: the peer has begun version 1 of the handshake, which does not use TLS.
  */
-export type Refusal = 'no-key' | 'altered' | 'old-handshake';
+export type Refusal = 'no-key' | 'altered';
 
 /** The encryption of one connection: a handshake, in which both sides prove that they have a key, and then records. */
 export interface Session {

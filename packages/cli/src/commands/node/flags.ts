@@ -3,9 +3,7 @@
 //
 // A new flag may also belong in one of the lists of names below. docs/ARCHITECTURE.md has the steps for adding a flag.
 import type { FlagName } from '../../frame/base.ts';
-import { valueError } from '../../frame/errors.ts';
 import { choice, duration, inGroup, list, share, text, toggle, verbatim, whole } from '../../frame/flags.ts';
-import { Flags } from '../../frame/oclif.ts';
 import { builtInRoleFlags } from '../../roles/flags.ts';
 
 /** The flags that `node start` and `cluster up` have in common, apart from those of the individual roles. */
@@ -31,14 +29,6 @@ export const nodeFlags = {
       'file with the cluster key, from "grp keygen"; encrypts the traffic and keeps strangers out; required beyond loopback',
       'FILE',
     ),
-    'old-handshake': Flags.custom<'refuse'>({
-      description: 'only checks that the node has a key, with which it always requires TLS',
-      hidden: true,
-      async parse(value) {
-        if (value === 'refuse') return value;
-        throw valueError('Only "refuse" is accepted.', 'Remove this setting. A node with a key always requires TLS.');
-      },
-    })(),
   }),
   ...inGroup('fault injection', {
     loss: share('for tests: drop this fraction of outgoing datagrams'),
@@ -63,7 +53,6 @@ export const sharedNodeFlags = [
   'expect',
   'log-format',
   'key-file',
-  'old-handshake',
   'loss',
   'delay',
   'dup',

@@ -59,7 +59,6 @@ export async function sharedOptions(
     keyFile: flags['key-file'],
     // The flag already reflects `GRP_INSECURE`, so the node must not read the variable again.
     insecure: flags.insecure ?? false,
-    oldHandshake: flags['old-handshake'],
     loss: flags.loss,
     delayMs: flags.delay,
     duplicate: flags.dup,
