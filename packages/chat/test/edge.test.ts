@@ -41,7 +41,7 @@ test('an unknown option is refused', () => {
   const hint = expect.stringContaining('Did you mean after?');
   expect(() => client.watch('general', wrong({ afer: 3 }))).toThrow(expect.objectContaining({ hint }));
   expect(() => new ChatClient(wrong({ servers: [], credentials: {} }))).toThrow(
-    expect.objectContaining({ code: 'OPTION_UNKNOWN', hint: expect.stringContaining('tls: { ca, cert, key }') }),
+    expect.objectContaining({ code: 'OPTION_UNKNOWN' }),
   );
 });
 

@@ -67,7 +67,6 @@ test.each<[Readonly<Record<string, unknown>>, string]>([
   [{ bootstrap: ['a'] }, 'ARGUMENT_INVALID'],
   [{ keys: [Buffer.alloc(16, 1).toString('base64')] }, 'KEY_AMBIGUOUS'],
   [{ tlsCa: 'ca.pem' }, 'OPTION_UNKNOWN'],
-  [{ raftPlaintext: 'accept' }, 'OPTION_UNKNOWN'],
   [{ priority: 'high' }, 'ARGUMENT_INVALID'],
   [{ join: '127.0.0.1:7946' }, 'NODE_OPTION_INVALID'],
   [{ join: [7_946] }, 'NODE_OPTION_INVALID'],
@@ -75,12 +74,6 @@ test.each<[Readonly<Record<string, unknown>>, string]>([
   [{ onError: 'log' }, 'ARGUMENT_INVALID'],
 ])('createHost refuses %j', async (options, code) => {
   await expect(createHost({ roles: [seats()], ...options })).rejects.toMatchObject({ code });
-});
-
-test.each(['raftPlaintext', 'keepBlocks'])('createHost says to remove the option %s', async (name) => {
-  await expect(createHost({ roles: [seats()], [name]: true })).rejects.toMatchObject({
-    hint: expect.stringMatching(/^Remove it/),
-  });
 });
 
 test.each([

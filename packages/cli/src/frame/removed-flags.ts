@@ -1,4 +1,4 @@
-// Refuses flags that a command has lost, and says what replaces them.
+// Refuses removed flags whose silent loss would change what a command reaches or protects, and says what replaces them.
 //
 // The parser would refuse such a flag on the command line by itself. But a variable would be ignored, and so would a
 // key in the config file that another command still has. A node would then start without mTLS, for example.
@@ -24,16 +24,6 @@ const removedFlags: readonly RemovedFlag[] = [
     commands: ['node:start'],
     replacedBy: ['tls-client-ca', 'tls-trust'],
     hint: 'Give this file to both --tls-client-ca, which requires client certificates, and --tls-trust, which verifies other nodes. If it is meant only for other commands, pass --tls-ca to those instead.',
-  },
-  {
-    flag: 'raft-plaintext',
-    commands: ['node:start', 'cluster:up'],
-    hint: 'Remove it. With --key-file, a node always refuses unencrypted Raft messages.',
-  },
-  {
-    flag: 'keep-blocks',
-    commands: ['node:start', 'cluster:up'],
-    hint: 'Remove it. The role dfs always keeps its content.',
   },
   { flag: 'once', commands: ['kv:lock'], hint: 'To run a scheduled command on only one host, use "grp job once".' },
   { flag: 'servers', commands: ['kv', 'job'], replacedBy: ['node'], hint: 'Name the nodes with --node.' },

@@ -44,7 +44,7 @@ export type OptionChecks<Options> = { readonly [Name in keyof Options]-?: Check 
 export interface OptionRules {
   /** Maps names that people often try to the real option, where the spelling is too different to guess. */
   readonly meant?: Readonly<Record<string, string>>;
-  /** Maps unknown names for which a new name is not enough, such as those of removed options, to the whole hint. */
+  /** The whole hint for each unknown name for which suggesting another name is not enough. */
   readonly instead?: Readonly<Record<string, string>>;
   /**
    * Set this if the caller keeps using the original object instead of the result. A converted value would be lost then,

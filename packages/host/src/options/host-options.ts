@@ -93,10 +93,6 @@ export const commonRules: OptionRules = {
     id: 'name',
     tlsCa: 'tlsClientCa (for clients) and tlsTrust (for other nodes)',
   },
-  instead: {
-    raftPlaintext: 'Remove it. With a key, a node always refuses unencrypted Raft messages.',
-    keepBlocks: 'Remove it. The role dfs always keeps its content.',
-  },
 };
 
 /** Checks the timeout of an opener. A numeric string is accepted, because it may come from an environment variable. */
