@@ -176,10 +176,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
     'Another host crashed, hung or was cut off during a run, so this host starts the run again.',
     'Check the other host. Part of the work may be done twice.',
   ],
-  'job.times-changed': [
-    "The job's schedule is now interpreted as cron does it, which changes its times.",
-    'Check its next run with `grp job ls`.',
-  ],
   'kv.failed': ['The server hit an unexpected error, whose details the client does not see.', bug],
   'kv.log-lines-dropped': [
     "The store's thread logged faster than the program took the lines, so `count` lines were dropped.",

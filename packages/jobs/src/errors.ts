@@ -88,11 +88,6 @@ const texts = {
     message: 'The job $name still works, and its next run has been waiting for a minute.',
     hint: 'If it can hang, give it a time limit.',
   },
-  JOB_TIMES_CHANGED: {
-    kind: 'conflict',
-    message: 'The job $name now runs at the times of cron: $change.',
-    hint: 'Check its next run with "grp job ls". This is said once.',
-  },
   JOB_CLOCK_SET_BACK: {
     kind: 'conflict',
     message: 'The clocks have gone back, so the job $name repeats its scheduled times until $time.',

@@ -1,7 +1,6 @@
 // What one host knows about a job: its program's definition, the record and the hold as last seen in the store, and the
 // attempt that runs here. `JobsMachine` (machine.ts) owns these objects, and explains the terms.
 import type { Millis } from '@grp/core';
-import { changeOfTimes } from './earlier-rules.ts';
 import { countRuns, storedSchedule, withLeftOut, withOwed } from './owed.ts';
 import type { AttemptEnd } from './rules.ts';
 import { parseSchedule, type Schedule, type ScheduleText } from './schedule.ts';
@@ -36,12 +35,6 @@ export interface JobView {
   readonly hold?: { readonly value: JobHold | undefined };
 }
 
-/**
- * The version of the rules for scheduled times, which is stored in `JobRecord.rules`. A record without that field may
- * need the warning `times-changed`.
- */
-export const rulesVersion = 2;
-
 /** An attempt on this host. It is kept until its end has been recorded in the store, or no longer can be. */
 export interface Attempt {
   readonly token: number;
@@ -59,8 +52,6 @@ export interface Attempt {
 export interface Job {
   readonly definition: JobDefinition;
   readonly schedule: Schedule;
-  /** Caches the text of the warning `times-changed`, which is calculated when it is first needed. */
-  change: { readonly text: string | undefined } | undefined;
   /**
    * Whether the record has ever had this program's schedule. After that, a job of `jobs.schedule` accepts any schedule
    * that another program stores, so that two programs don't keep overwriting each other's.
@@ -93,7 +84,6 @@ export function newJob(definition: JobDefinition): Job {
   return {
     definition,
     schedule: parseSchedule(definition),
-    change: undefined,
     isScheduleStored: false,
     isWriting: false,
     record: undefined,
@@ -127,19 +117,6 @@ export function withSchedule(record: JobRecord, job: Job, since: Millis): JobRec
       ? withOwed(record, former, since)
       : withLeftOut(record, countRuns(former, throughOf(record), since - 1));
   return { ...accounted, cron, timeZone, through: since };
-}
-
-/**
- * If the job was scheduled by the earlier rules and now runs at different times, describes the difference (see
- * earlier-rules.ts). Returns undefined if there is no difference, or if the warning has already been given.
- */
-export function unannouncedChange(job: Job, old: JobRecord, next: JobRecord): string | undefined {
-  if (old.rules !== undefined || old.cron !== next.cron || !hasSchedule(next, job)) return undefined;
-  if (job.definition.only !== undefined && old.timeZone !== next.timeZone) {
-    return `its schedule counts in ${next.timeZone} instead of ${old.timeZone}`;
-  }
-  job.change ??= { text: changeOfTimes(job.definition, next.through) };
-  return job.change.text;
 }
 
 /** Copies a view into the job. Reads, writes and the watch can respond out of order, so stale parts are ignored. */

@@ -24,9 +24,7 @@ import { isRunOfStart } from './crontab.ts';
 import {
   applyView,
   newJob,
-  rulesVersion,
   scheduleOf,
-  unannouncedChange,
   withSchedule,
   type Attempt,
   type Job,
@@ -81,8 +79,6 @@ export interface JobWrite {
 
 /** A condition that the machine has detected and the operator should know about. reporter.ts turns it into text. */
 export type JobNotice =
-  /** The job was scheduled by the earlier rules (earlier-rules.ts), and now runs at different times. */
-  | { readonly type: 'times-changed'; readonly name: string; readonly change: string }
   /** A run is waiting, but no host with the job's tags begins it. */
   | { readonly type: 'no-host'; readonly name: string; readonly problem: string }
   /** This host is taking over a run that `host` has lost. */
@@ -407,18 +403,15 @@ export class JobsMachine {
     return this.#phase === 'closing' || job.record?.value?.run?.stop === true ? 'stopped' : undefined;
   }
 
-  /** Builds the effect that stores `wanted`, with the news and notices that it implies, and marks it as in flight. */
-  #write(job: Job, wanted: JobRecord, hold: JobWrite['hold']): JobsEffect {
+  /** Builds the effect that stores `record`, with the news and notices that it implies, and marks it as in flight. */
+  #write(job: Job, record: JobRecord, hold: JobWrite['hold']): JobsEffect {
     const { name } = job.definition;
     const session = this.#session;
     invariant(session !== undefined && job.record !== undefined && !job.isWriting, 'a job has one write at a time');
     invariant(hold !== 'take' || job.hold.value === undefined, 'a run has one holder');
 
     const { value: old, revision } = job.record;
-    const change = old && unannouncedChange(job, old, wanted);
-    const record = change === undefined ? wanted : { ...wanted, rules: rulesVersion };
-    const notices: JobNotice[] = change === undefined ? [] : [{ type: 'times-changed', name, change }];
-    notices.push(...noticesOf(job, record, hold));
+    const notices = noticesOf(job, record, hold);
     invariant(hold !== 'take' || isOpen(record.run), 'a host holds only an open run');
 
     if (hold === 'release') job.wasOverdue = job.attempt?.isOverdue === true;

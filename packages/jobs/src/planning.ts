@@ -12,7 +12,7 @@
 // start wins the run, and the others "stand by": they wait until it has ended, in case it needs another attempt.
 import type { Millis } from '@grp/core';
 import { isRunOfStart } from './crontab.ts';
-import { hasSchedule, rulesVersion, scheduleOf, unannouncedChange, withSchedule, type Job } from './job.ts';
+import { hasSchedule, scheduleOf, withSchedule, type Job } from './job.ts';
 import {
   dueRun,
   giveUp,
@@ -59,7 +59,7 @@ export function planStep(job: Job, record: JobRecord | undefined, { now, latest 
       timeZone,
       through: only === undefined ? now : only - 1,
       number: 0,
-      rules: rulesVersion,
+      rules: 2,
     });
   }
 
@@ -77,12 +77,10 @@ export function planStep(job: Job, record: JobRecord | undefined, { now, latest 
     return now < until ? { type: 'wait', until } : replaceWith({ ...record, through: now });
   }
 
-  // Apply the scheduling rules. If they only say to wait, there may still be a warning or a missing host to report.
+  // Apply the scheduling rules. If they only say to wait, there may still be a missing host to report.
   if (hasSchedule(record, job)) job.isScheduleStored = true;
   const step = only === undefined ? planScheduled(job, record, now, host) : planStart(job, record, only, now, host);
   if (step.type === 'write') return step;
-  // Rewrite the record even though it is unchanged, so that the machine attaches the warning and marks it as given.
-  if (unannouncedChange(job, record, record) !== undefined) return replaceWith(record);
   return watchHosts(job, record, step, now);
 }
 

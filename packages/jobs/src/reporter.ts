@@ -60,9 +60,7 @@ export class Reporter {
     if (notice.type === 'no-host') this.error(jobError('JOB_NO_HOST', { context }), notice.name);
     else if (notice.type === 'taken-over') this.#warn('job.taken-over', jobError('JOB_TAKEN_OVER', { context }));
     else if (notice.type === 'overdue') this.#warn('job.overdue', jobError('JOB_OVERDUE', { context }));
-    else if (notice.type === 'times-changed') {
-      this.#warn('job.times-changed', jobError('JOB_TIMES_CHANGED', { context }));
-    } else if (notice.type === 'set-back') {
+    else if (notice.type === 'set-back') {
       const time = new Date(notice.through).toISOString();
       this.#warn('job.clock-set-back', jobError('JOB_CLOCK_SET_BACK', { context: { name: notice.name, time } }));
     } else {

@@ -158,7 +158,7 @@ export function whileWorking(run: JobRun, policy: JobPolicy, times: JobTimes): J
  */
 function whileWaiting(run: JobRun, stopAt: Millis, { afterCrash }: JobPolicy, situation: JobSituation): JobStep {
   const { record, now, mayRun } = situation;
-  // A host of 0.9.0, or one whose job has other options, leaves an interrupted run open for another host to continue.
+  // A host whose job has other options leaves an interrupted run open for another host to continue.
   if (afterCrash === 'report' && isInterrupted(run)) {
     return giveUp({ ...record, failingSince: record.failingSince ?? now }, run, now);
   }

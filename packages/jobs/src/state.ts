@@ -70,10 +70,7 @@ export interface JobRecord extends Required<ScheduleText> {
    * skipped a scheduled time. As long as `through` equals `stored`, its true value is `exact`.
    */
   readonly shifted?: { readonly stored: Millis; readonly exact: Millis } | undefined;
-  /**
-   * The version of the rules for scheduled times, currently 2. It is absent if the job was scheduled by the earlier
-   * rules (earlier-rules.ts), and nobody has been warned since that its times have changed.
-   */
+  /** A new record has the value 2. Only hosts of 0.10.0 read it: without it, they warn that the job's times changed. */
   readonly rules?: number | undefined;
   /** The number of runs so far. */
   readonly number: number;

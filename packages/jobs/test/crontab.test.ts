@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { zoneOfStart } from '../src/crontab.ts';
 import type { JobRecord } from '../src/index.ts';
 import type { JobDefinition } from '../src/job.ts';
-import { JobsMachine, type JobNotice, type JobsInput } from '../src/machine.ts';
+import { JobsMachine, type JobsInput } from '../src/machine.ts';
 import { parseSchedule, lastDue } from '../src/schedule.ts';
 
 const berlin = 'Europe/Berlin';
@@ -19,7 +19,6 @@ const policy = {
 /** The stored record of one job, and the hosts that come one after another. Each run succeeds at once. */
 class Job {
   record: JobRecord | undefined;
-  readonly notices: JobNotice[] = [];
   #revision = 1;
 
   constructor(record?: JobRecord) {
@@ -57,7 +56,6 @@ class Job {
         } else if (effect.type === 'write') {
           this.record = effect.write.record;
           this.#revision++;
-          this.notices.push(...effect.write.notices);
           if (effect.write.hold !== 'keep') {
             hold = effect.write.hold === 'take' ? { session: '1', token: this.#revision } : undefined;
           }
@@ -100,7 +98,6 @@ describe('a line of a crontab without a time zone', () => {
       const counts = starts.map((at) => job.start(cron, zone, at).length + job.start(cron, zone, at + 2_000).length);
       expect(counts).toEqual(starts.map(() => 1));
     }
-    expect(upgraded.notices).toHaveLength(line === cron ? 1 : 0);
   });
 
   test('runs once a day on hosts in several zones', () => {
@@ -155,12 +152,6 @@ describe('when the clocks skip 02:30', () => {
     expect(job.run(schedule, Date.parse('2027-03-28T01:10Z'))).toEqual([]);
     expect(job.run(schedule, stored)).toEqual(['03-28T01:30']);
     expect(job.run(schedule, Date.parse('2027-03-28T01:40Z'))).toEqual([]);
-  });
-
-  test('a job of an earlier release warns once, and a new one does not', () => {
-    const jobs = [new Job(before), new Job()];
-    for (const job of jobs) for (const hour of [12, 13]) job.run(schedule, Date.UTC(2027, 2, 27, hour));
-    expect(jobs.map(({ notices }) => notices.map(({ type }) => type))).toEqual([['times-changed'], []]);
   });
 });
 

@@ -1,6 +1,5 @@
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import { changeOfTimes } from '../src/earlier-rules.ts';
 import { parseSchedule, type Schedule } from '../src/schedule.ts';
 import { slowTimes } from './slow-times.ts';
 
@@ -66,20 +65,6 @@ describe('a schedule', () => {
     ['0 0 3 */2 * 1', 27], // with seconds
   ])('%s has the days that cron gives it: %i in 2027', (cron, count) => {
     expect(timesOf(parseSchedule({ cron }), Date.UTC(2027, 0), Date.UTC(2028, 0) - 1)).toHaveLength(count);
-  });
-
-  test.each([
-    ['0 2 * * *', 'UTC', 'nothing'],
-    ['0 2 * * 1', 'Europe/Berlin', 'nothing'],
-    ['0 2 * * *', 'Asia/Kolkata', 'nothing'],
-    ['*/5 * * * *', 'Europe/Berlin', 'nothing'],
-    ['every 10 minutes', 'Europe/Berlin', 'nothing'],
-    ['0 0 */2 * 1', 'UTC', 'both fields'],
-    ['30 2 * * *', 'Europe/Berlin', 'at the moment of the change'],
-    ['0 */2 * * *', 'Europe/Berlin', 'left out'],
-    ['0,30 1 * * *', 'America/New_York', 'not repeated'],
-  ])('%s in %s differs from an earlier release in: %s', (cron, timeZone, change) => {
-    expect(changeOfTimes({ cron, timeZone }, Date.UTC(2027, 0, 15)) ?? 'nothing').toContain(change);
   });
 
   test.runIf(isLong)('continues in every time zone', () => {
