@@ -66,7 +66,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
       }
       if (version === undefined && !isRead) return ask({ kind: 'stat', name });
       const inlineMax = isRead ? inlineBytesMax : undefined;
-      const found = await ask({ kind: 'lookup', name, version, inlineMax, readsParts: true });
+      const found = await ask({ kind: 'lookup', name, version, inlineMax });
       if (found !== undefined) return found;
       // A lookup does not return deletion markers, but `find` must, so look in the list of versions.
       const [last] = await fetchVersions(name, 1, version && version + 1);

@@ -16,7 +16,7 @@ let index = 0;
 const apply = (command: Command) => decodeResults(meta.apply(encodeCommands([command]), ++index))?.[0];
 
 function request(asked: MetaRequest): MetaReply {
-  const known = asked.kind === 'stat' ? ({ kind: 'lookup', name: asked.name, readsParts: true } as const) : asked;
+  const known = asked.kind === 'stat' ? ({ kind: 'lookup', name: asked.name } as const) : asked;
   return answerLocally(meta.state, known, []);
 }
 

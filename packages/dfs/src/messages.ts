@@ -64,7 +64,7 @@ export interface BucketCondition {
   readonly created: string;
   /** S3's versioning state, `Enabled` or `Suspended`. It is absent if the bucket has never had versioning. */
   readonly versioning?: string | undefined;
-  /** If true, the bucket must contain no files. A leader of 0.9.0 also requires that it has no unfinished uploads. */
+  /** If true, the bucket must contain no files. */
   readonly isEmpty?: boolean | undefined;
 }
 
@@ -171,8 +171,7 @@ export const requestShape = union({
       name: text(1),
       version: optional(uint(2)),
       inlineMax: optional(uint(3)),
-      /** Always send true. Otherwise, a node of release 0.9.0 refuses to look up a file that is stored in parts. */
-      readsParts: optional(bool(4)),
+      // The number 4 is retired.
     }),
   ],
   /** Lists the files whose names have this prefix, in code-point order. The page starts after the name `after`. */
@@ -255,9 +254,7 @@ export const requestShape = union({
       node: text(1),
       incarnation: uint(2),
       freeBytes: uint(3),
-      /** This field and `keepsDetails` are always true. Only a leader of release 0.9.0 reads them. */
-      storesInline: optional(bool(4)),
-      keepsDetails: optional(bool(5)),
+      // The numbers 4 and 5 are retired.
       /** True if the server is being retired, so the master must move its replicas to other servers. */
       isRetiring: optional(bool(6)),
       /**

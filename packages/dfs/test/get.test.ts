@@ -130,7 +130,7 @@ describe('a get', () => {
       get.give({ type: 'read-failed', read: get.last('read').read, problem: 'unreachable' });
     }
     get.wait(config.retryMs);
-    expect(get.last('request').request).toEqual({ kind: 'lookup', name: 'a', version: 7, readsParts: true });
+    expect(get.last('request').request).toEqual({ kind: 'lookup', name: 'a', version: 7 });
     expect(get.find({ kind: 'not-found' }).at(-2)).toMatchObject({ failure: { code: 'DFS_UNREADABLE' } });
     const silent = new Get();
     silent.find({ kind: 'found', manifest, holders: [] });

@@ -315,7 +315,7 @@ describe('a client', () => {
       expect(machine.step([{ type: 'reply', call, reply }], 0).at(-1)).toMatchObject({ type: 'take', content });
       return machine.step([{ type: 'taken', isGood }], 0).at(-1);
     });
-    const request = { kind: 'lookup', name: 'a', readsParts: true };
+    const request = { kind: 'lookup', name: 'a' };
     expect(last).toEqual([{ type: 'closed' }, { type: 'request', call: expect.any(Number), request }]);
   });
 });

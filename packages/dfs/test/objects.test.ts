@@ -222,7 +222,7 @@ describe('parts', () => {
     expect(log.put('b/k', 5, nodes, put)).toMatchObject({ kind: 'committed' });
     expect(log.put('b/k2', 6, nodes, put)).toMatchObject({ kind: 'conflict' });
     expect([...log.meta.state.files.keys()]).toEqual(['/s3/part/7/1', '/s3/part/7/2', '/s3/part/70/1', 'b/k']);
-    const found = lookup(log.meta.state, { name: 'b/k', readsParts: true });
+    const found = lookup(log.meta.state, { name: 'b/k' });
     expect(found).toMatchObject({ manifest: { bytes: 200, parts } });
     log.put('b/k', 7, nodes);
     expect([...log.meta.state.files.keys()]).toEqual(['/s3/part/70/1', 'b/k']);

@@ -105,7 +105,7 @@ const requests: readonly MetaRequest[] = [
   { kind: 'rot-report', node: 'n1', incarnation: 1, blob },
   { kind: 'join', node: 'n1', life: 'l', address: 'h:1', zone: '', freeBytes: 5 },
   { kind: 'heartbeat', node: 'n1', incarnation: 1, freeBytes: 0 },
-  { kind: 'heartbeat', node: 'n1', incarnation: 1, freeBytes: 2, storesInline: true, keepsDetails: false },
+  { kind: 'heartbeat', node: 'n1', incarnation: 1, freeBytes: 2 },
   {
     kind: 'heartbeat',
     node: 'n1',
@@ -134,7 +134,7 @@ const requests: readonly MetaRequest[] = [
     since: 6,
   },
   { kind: 'remove', name: 'x', requestId: 'q', ifVersion: 1, restoredVersion: 2, since: 3 },
-  { kind: 'lookup', name: 'x', inlineMax: 4, readsParts: true },
+  { kind: 'lookup', name: 'x', inlineMax: 4 },
   { kind: 'list', prefix: 'a', limit: 10 },
   { kind: 'versions', name: 'x', limit: 1, before: 2 },
   { kind: 'repair-status', node: 'n1', intent: 'stop' },
@@ -319,4 +319,11 @@ describe('bytes from a peer', () => {
     expect(decodeRequest(new Uint8Array(messageBytesMax + 1))).toBeUndefined();
     expect(decodeReply(new Uint8Array(messageBytesMax + 1))).toBeUndefined();
   });
+});
+
+test.each([
+  ['7a0c0a026e311001180220012801', { kind: 'heartbeat', node: 'n1', incarnation: 1, freeBytes: 2 }],
+  ['2a070a017818042001', { kind: 'lookup', name: 'x', inlineMax: 4 }],
+])('the retired fields that 0.10.0 sends in %s are skipped', (bytes, request) => {
+  expect(decodeRequest(Buffer.from(bytes, 'hex'))).toEqual(request);
 });

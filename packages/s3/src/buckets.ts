@@ -162,9 +162,7 @@ export async function deleteBucket(s3: S3, call: Call): Promise<S3Response> {
     await s3.access.removeBucket(name, { ifBucket: { ...ifBucket, isEmpty: true } });
     return markers;
   }).catch((cause: unknown) => {
-    if (!isConflict(cause)) throw cause;
-    const step = 'While a node of 0.9.0 leads the file store, also abort the unfinished uploads.';
-    throw new S3Error('BucketNotEmpty', `${notEmpty.message} ${step}`);
+    throw isConflict(cause) ? notEmpty : cause;
   });
 
   try {

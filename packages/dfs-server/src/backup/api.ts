@@ -1,6 +1,6 @@
 // Declares the JSON routes that `grp dfs restore` calls. routes.ts serves them.
 import type { RestoreLookup } from '@grp/dfs/internal';
-import { anyText, asDocument, post, whole, type Field } from '@grp/host/api';
+import { anyText, asDocument, optional, post, whole, type Field } from '@grp/host/api';
 import type { NamedVersion } from './repair.ts';
 import type { advance } from './restore.ts';
 
@@ -39,8 +39,8 @@ export const restoreApi = {
   }),
   position: post('/v1/dfs/restore-position', {
     summary: "For `grp dfs restore`: move the store's position beyond a backup's",
-    // `atMs`, the time of the backup, is used only by nodes of 0.9.0.
-    args: { position: number, atMs: number },
+    // `atMs` is ignored. It is accepted because the command sends it for nodes of 0.10.0, which require it.
+    args: { position: number, atMs: optional(number) },
     answer: async (dfs: RestoreRequest, { position }) =>
       asDocument('dfs.restore-position', await dfs.advance(position)),
   }),

@@ -197,7 +197,7 @@ export class DfsRequests {
     assertName(name);
     // The "manifest" is the metadata's record of the version.
     const [{ manifest }, { versions }] = await Promise.all([
-      this.#ask({ kind: 'lookup', name, readsParts: true }, 'found', options),
+      this.#ask({ kind: 'lookup', name }, 'found', options),
       this.#ask({ kind: 'versions', name, limit: versionsMax }, 'versions-listed', options),
     ]);
     const { group, meta } = this.#part;

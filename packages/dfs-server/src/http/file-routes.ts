@@ -373,7 +373,7 @@ async function fetchNewest({
   clock,
   timeout,
 }: FileCall<keyof typeof fileQuery>): Promise<Manifest | undefined> {
-  const request = { kind: 'lookup', name, readsParts: true } as const;
+  const request = { kind: 'lookup', name } as const;
   return (await orUndefined(asked(part, { request, kind: 'found', clock, signal: timeout.signal })))?.manifest;
 }
 
@@ -388,7 +388,7 @@ function problemIn(cause: Error): string {
 async function lookUp(call: FileCall<'get'>, inlineMax?: number): Promise<FoundReply> {
   const { clock, request, name, timeout } = call;
   const { version } = request.query;
-  const lookup = { kind: 'lookup', name, version, inlineMax, readsParts: true } as const;
+  const lookup = { kind: 'lookup', name, version, inlineMax } as const;
   const sendLookup = () => asked(sourceOf(call), { request: lookup, kind: 'found', clock, signal: timeout.signal });
   // Record only lookups of the newest version, because only they can be stale. A given version's content never changes,
   // and is verified by its checksum.

@@ -217,7 +217,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     const { name } = this.#options;
     const version = this.#deliveredBytes > 0 ? this.#manifest?.version : this.#options.version;
     const inlineMax = this.#takesContent && this.#deliveredBytes === 0 ? inlineBytesMax : undefined;
-    this.#ask({ kind: 'lookup', name, version, inlineMax, readsParts: true });
+    this.#ask({ kind: 'lookup', name, version, inlineMax });
   }
 
   /** Sends a request to the metadata service, and waits for its reply. */

@@ -27,7 +27,7 @@ beforeEach(async () => {
       }),
   );
   for (const { id: node, incarnation } of cluster.nodes) {
-    await client.request({ kind: 'heartbeat', node, incarnation, freeBytes: 2 ** 40, storesInline: true });
+    await client.request({ kind: 'heartbeat', node, incarnation, freeBytes: 2 ** 40 });
   }
 });
 afterEach(async () => {

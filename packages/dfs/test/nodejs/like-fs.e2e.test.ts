@@ -33,7 +33,7 @@ beforeAll(async () => {
   cluster = await startCluster(folder, 1);
   client = connect();
   for (const { id: node, incarnation } of cluster.nodes) {
-    await client.request({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12, keepsDetails: true });
+    await client.request({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12 });
   }
 
   for (const [name, content] of Object.entries(contents)) await writeFile(join(folder, name), content);

@@ -35,7 +35,7 @@ async function work(
   const slow = pick(random, servers) as string;
   const client = open({ replicas: 3, ...(chance(random, 0.3) && { near: slow }) });
   for (const { id: node, incarnation } of (await client.servers()).servers) {
-    await service.answer({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12, storesInline: true });
+    await service.answer({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12 });
   }
   const content = Buffer.alloc(bytes, 'x');
   await client.put('read', content);

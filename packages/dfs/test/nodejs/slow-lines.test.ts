@@ -77,7 +77,7 @@ test('small puts that wait for the line longer than all timeouts are sent about 
   onLine(async ({ client, limit, used, service, clock }) => {
     const { servers } = await client.servers();
     for (const { id: node, incarnation } of servers) {
-      await service.answer({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12, storesInline: true });
+      await service.answer({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12 });
     }
     limit(megabit);
     const began = clock.now();

@@ -269,7 +269,7 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
     // puts, but only after it has reported its replicas in this incarnation.
     const isClosed = stage === 'closed' && reportedIncarnation === incarnation;
     const retirement = stage && { isRetiring: true, isClosed };
-    const request = { node: name, incarnation, freeBytes: disk.freeBytes, storesInline: true, ...retirement };
+    const request = { node: name, incarnation, freeBytes: disk.freeBytes, ...retirement };
     calls.request({ kind: 'heartbeat', ...request, corrupt: { blobs: disk.foundCorrupt() } }, (reply) =>
       handleReply(incarnation, reply),
     );

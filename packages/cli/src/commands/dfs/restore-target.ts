@@ -87,10 +87,10 @@ export interface Numbers {
  * Asks the store to move the position of its metadata log beyond `position`. New versions get their numbers from that
  * position. Without this step, a new store at position 10 that gets version 500 from a backup would later assign the
  * number 500 again.
- * @param at when the backup was taken, from which a node of 0.9.0 estimates the numbers that were assigned since then
  */
-export async function advance({ client }: Target, position: number, at: string): Promise<Numbers> {
-  return client.ask(restoreApi.position, { position, atMs: Math.max(0, Date.parse(at) || 0) });
+export async function advance({ client }: Target, position: number): Promise<Numbers> {
+  // A node of 0.10.0 requires `atMs`, but ignores its value.
+  return client.ask(restoreApi.position, { position, atMs: 0 });
 }
 
 /** Stores versions under their original numbers, in one request. */

@@ -596,7 +596,7 @@ async function reserveNumber(pass: Pass, version: number): Promise<boolean> {
   const { target, head, numbers } = pass;
   // A dry run must not change the store, so it assumes that the numbers can be kept.
   if (pass.dryRun !== true && numbers.problem === undefined && version > numbers.position) {
-    pass.numbers = await advance(target, Math.max(version, head.position ?? 0), head.at);
+    pass.numbers = await advance(target, Math.max(version, head.position ?? 0));
   }
 
   if (pass.numbers.problem !== undefined) pass.tally.renumbered = pass.numbers.problem;

@@ -111,7 +111,7 @@ async function pin(
 
   // Rule out a race with a deletion. If the version still exists now, no server was told to delete a part before it
   // began to keep that part.
-  await meta.expect('found', { kind: 'lookup', name, version, readsParts: true }, signal);
+  await meta.expect('found', { kind: 'lookup', name, version }, signal);
   return { gets: hasShortTail ? gets.slice(0, -1) : gets, tail };
 }
 

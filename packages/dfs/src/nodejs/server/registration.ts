@@ -67,8 +67,6 @@ export interface RegistrationOptions {
   readonly unnamed?: UnnamedContent;
 }
 
-/** A leader of release 0.9.0 accepts inline puts and S3 objects only if all heartbeats have these flags. */
-const abilities = { storesInline: true, keepsDetails: true };
 const heartbeatMs = 1_000;
 /** The first pause before a request is sent again. Further pauses double, up to `retryMaxMs`. */
 const retryMs = 100;
@@ -334,7 +332,6 @@ export class Registration {
         node,
         incarnation,
         freeBytes,
-        ...abilities,
         ...(blobs.length > 0 && { corrupt: { blobs } }),
         ...this.#advanceRetirement(),
       });
