@@ -47,9 +47,9 @@ test.each([
 });
 
 test.each([
-  ['0.8.0', [{ name: 'n2', version: '0.8.0' }]],
-  ['0.9.0', undefined],
+  ['0.9.0', [{ name: 'n2', version: '0.9.0' }]],
   ['0.10.0', undefined],
+  ['0.11.0', undefined],
 ])('node check-stop beside a node of %s allows the stop, and names the old nodes %j', async (version, oldNodes) => {
   const node = await fakeNode();
   onTestFinished(() => node.close());

@@ -664,12 +664,12 @@ test.each([
 });
 
 test.each([
-  ['0.9.0', 'notice'],
-  ['0.8.0', 'trouble'],
-])('beside nodes of 0.10.0, a node of %s is reported with the level %s', (old, level) => {
+  ['0.10.0', 'notice'],
+  ['0.9.0', 'trouble'],
+])('beside nodes of 0.11.0, a node of %s is reported with the level %s', (old, level) => {
   const running = (name: string, version: string) =>
     node(name, {}, { 'node.status': { startedAt, uptimeMs: 600_000, ready: true, version } });
-  const nodes = [running('n1', '0.10.0'), running('n2', old), running('n10', '0.10.0')];
+  const nodes = [running('n1', '0.11.0'), running('n2', old), running('n10', '0.11.0')];
   expect(healthOf(clusterModel({ nodes }))).toContainEqual(
     expect.objectContaining({ level, what: `n2 runs the old version ${old}` }),
   );

@@ -91,16 +91,6 @@ test.each([{ isAway: true }, { hasMajority: false }])(
   },
 );
 
-test('a logout that the page of 0.9.0 has left pending is completed, and only once', async () => {
-  const { node, storage, open, openAsAnn } = browser();
-  storage.set('grp-logout', 'wanted');
-  const page = open();
-  await expect.poll(() => page.session.value).toBeNull();
-  expect(node.account).toBeNull();
-  node.account = 'ann';
-  await openAsAnn();
-});
-
 test('without a majority, the page does not take its reader for logged out', async () => {
   const { node, open } = browser();
   node.hasMajority = false;

@@ -127,12 +127,12 @@ describe('three servers with files and jobs', () => {
     };
     const old = documents.nodes.map((node) => {
       const { 'node.status': status } = node.documents as { 'node.status': object };
-      const version = node.name === 'b' ? '0.9.0' : '0.10.0';
+      const version = node.name === 'b' ? '0.10.0' : '0.11.0';
       return { ...node, documents: { ...node.documents, 'job.ls': {}, 'node.status': { ...status, version } } };
     });
     const { findings } = summarize(new LastResponses().take({ nodes: old }, Date.now()));
     expect(findings.map((one) => findingText(one, () => '03:04:07'))[0]).toBe(
-      'b runs the old version 0.9.0 since 03:04:07: others run 0.10.0. Install 0.10.0 on b, and restart there:\n  start b',
+      'b runs the old version 0.10.0 since 03:04:07: others run 0.11.0. Install 0.11.0 on b, and restart there:\n  start b',
     );
     clock.aheadMs = 5_400_000;
     await expect

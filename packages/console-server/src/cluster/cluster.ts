@@ -1,11 +1,9 @@
 // Gathers data from all nodes on behalf of a client, such as the web page, that can connect only to this node.
 // `ClusterView` collects the nodes' "documents", which are the JSON responses of their status routes, over the peer
 // channel (peer-channel.ts).
-import type { IncomingMessage } from 'node:http';
 import type { Clock } from '@grp/core';
 import { isLoopback } from '@grp/core/internal';
-import { httpModule, readWhole } from '@grp/host/api';
-import { decodeResponse, misdirected, responseBytesMax, type PeerChannel, type PeerResponse } from './peer-channel.ts';
+import { misdirected, type PeerChannel, type PeerResponse } from './peer-channel.ts';
 import { urlOf, type PeerAddress } from './peers.ts';
 import { record, type Json } from './read.ts';
 
@@ -93,10 +91,7 @@ export class ClusterView {
     const expected = isLoopback(peer.host) ? urlOf(peer, schemeOf(self().http)) : undefined;
     const node = { name: peer.name, isSelf: false, http: expected ?? null, documents: {} };
     if (channel === undefined || path === undefined) return { ...node, reach: 'skipped' };
-    let response = await channel.ask(peer, path, timeoutMs);
-    if (response.reach === 'denied' && response.status === 403 && isLoopback(peer.host)) {
-      response = await askLocalApi(peer, path, timeoutMs).catch(() => response);
-    }
+    const response = await channel.ask(peer, path, timeoutMs);
     if (response.reach !== 'ok') {
       const { reach, reason, status, hasOtherKey } = response;
       return {
@@ -110,18 +105,6 @@ export class ClusterView {
     const documents = record(response.document['documents']);
     return { ...node, http: reachableUrl(peer, record(documents['node.status'])), reach: 'ok', documents };
   }
-}
-
-/**
- * Requests a path from the HTTP API of a node on this machine. A node of 0.9.0 with neither key nor token sends its log
- * and its recording only in this way.
- */
-async function askLocalApi(peer: PeerAddress, path: string, timeoutMs: number): Promise<PeerResponse> {
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    const options = { host: peer.host, port: peer.port, path, agent: false, signal: AbortSignal.timeout(timeoutMs) };
-    httpModule('http:').request(options, resolve).on('error', reject).end();
-  });
-  return decodeResponse(response.statusCode ?? 0, (await readWhole(response, responseBytesMax))?.toString() ?? '');
 }
 
 /**

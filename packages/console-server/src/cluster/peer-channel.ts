@@ -117,7 +117,7 @@ const requestBytesMax = 2_048;
 const exchangeMs = 10_000;
 /** The status of a request that was meant for a different node or cluster. */
 export const misdirected = 421;
-export const responseBytesMax = 2 * 1_048_576;
+const responseBytesMax = 2 * 1_048_576;
 /** How often the server of an event stream sends a keep-alive ping. The hub's own pings can be set to be far rarer. */
 const pingMs = 15_000;
 /** An event stream that is idle for this long is closed, because the node or the connection has failed. */

@@ -176,7 +176,7 @@ function jobFindings({ jobs }: ClusterModel): readonly Finding[] {
 }
 
 /** The oldest release whose nodes work beside those of this one. */
-const oldestCompatible = '0.9.0';
+const oldestCompatible = '0.10.0';
 
 /** Whether a node that reports this version is too old to work beside nodes of this release. */
 export function isTooOld(version: string): boolean {

@@ -217,7 +217,7 @@ function Files({ files, isLocal, store }: FilesProps): JSX.Element {
 }
 
 function VersionCells({ version: entry, store }: StoreProps & { readonly version: VersionEntry }): JSX.Element {
-  const { version, bytes, at, replicas = [], deleted = false } = entry;
+  const { version, bytes, at, replicas, deleted = false } = entry;
   const silent = silentNodes(store);
   return (
     <>

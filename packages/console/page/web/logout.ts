@@ -13,8 +13,6 @@ export const logoutKey = 'grp-logged-out';
 /** Its value is the list of tickets to end, separated by dots. */
 const pendingCookie = 'grp-logout';
 const carriedKey = 'grp-ticket';
-/** The page of 0.9.0 marks a pending logout with this localStorage key instead of the cookie. */
-const formerPendingKey = 'grp-logout';
 
 /** Stores the ticket of the session that the browser had on the node that it has moved away from. */
 export function carryTicket(ticket: string): void {
@@ -30,13 +28,6 @@ export function beginLogout(ticket: string | undefined): void {
   writeCookie(pendingCookie, [ticket, carriedTicket()].filter((one) => one !== undefined).join('.'));
   forgetOrRemember(carriedKey, undefined);
   forgetOrRemember(logoutKey, requestId());
-}
-
-/** Takes over a logout that the page of 0.9.0 could not complete, for example because its node was being upgraded. */
-export function adoptFormerLogout(): void {
-  if (remembered(formerPendingKey) === undefined) return;
-  forgetOrRemember(formerPendingKey, undefined);
-  beginLogout(undefined);
 }
 
 export function isLogoutPending(): boolean {

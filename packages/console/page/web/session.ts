@@ -11,7 +11,7 @@
 //   lost its majority. The page then waits.
 import { effect, signal, type ReadonlySignal } from '@preact/signals';
 import { isThere } from '../browser.ts';
-import { adoptFormerLogout, beginLogout, carriedTicket, finishLogout, isLogoutPending } from './logout.ts';
+import { beginLogout, carriedTicket, finishLogout, isLogoutPending } from './logout.ts';
 import { ask, away, pause, type ApiError, type RequestOptions } from './requests.ts';
 
 export interface Session {
@@ -27,8 +27,8 @@ export interface Session {
    * knowing the token.
    */
   readonly proof: string;
-  /** Lets the page continue or end the session on another node. Nodes of release 0.9.0 issue none. */
-  readonly ticket?: string;
+  /** Lets the page continue or end the session on another node. */
+  readonly ticket: string;
 }
 
 export type SessionStore = ReturnType<typeof createSession>;
@@ -116,7 +116,6 @@ export function createSession(page: SessionPage) {
     adopt(await askAndWatch<Session>(path, { method: 'POST', body }));
   }
 
-  adoptFormerLogout();
   probeWhileAway(awaySince, refresh);
   void refresh();
 

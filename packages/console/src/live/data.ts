@@ -118,8 +118,8 @@ export async function readFiles(ask: Ask, prefix: string, { cursor, isLocal }: P
 
 /** A version of a file, or the record of its removal. */
 export interface VersionEntry extends Pick<FileEntry, 'version' | 'bytes' | 'at'> {
-  /** The servers that hold a replica. A node of 0.9.0 does not report them. */
-  readonly replicas?: readonly string[];
+  /** The servers that hold a replica. */
+  readonly replicas: readonly string[];
   readonly deleted?: boolean;
 }
 
