@@ -54,7 +54,6 @@ const bodies: readonly ControlBody[] = [
   { kind: 'excluded', size: 3, leader: member.id },
   { kind: 'excluded', size: 3, leader: member.id, survivor: member.address },
   { kind: 'state-request', transfer: 1 },
-  { kind: 'state-request', transfer: 1, level: 4 },
   { kind: 'verify-request', round: 3 },
   { kind: 'verify-mark', asker: member.id, round: 3, sequence: 2 ** 40 },
   { kind: 'verify-answer', round: 3, sequence: 0, status: 'done', digest: 0xffff_ffff },

@@ -84,7 +84,7 @@ describe('values', () => {
     expect(await digestOf('b')).toBe(await digestOf('a'));
   });
 
-  test('a typed array has the digest of a plain object, as at members of 0.9.0', async () => {
+  test('a typed array has the digest of a plain object, as at members of 0.10.0', async () => {
     const digestOf = (value: unknown) =>
       (valueState({ capture: () => value, restore() {} }) as Required<DigestedState>)[stateDigest]();
     expect(await digestOf(Uint8Array.of(7))).toBe(await digestOf({ 0: 7 }));

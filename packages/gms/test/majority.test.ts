@@ -152,7 +152,7 @@ test('a leader whose leave is overdue keeps the messages that a majority has in 
   expect([receiptsOf(ring), view?.members.length, delivered.sequence]).toEqual([500, 1, 500]);
 });
 
-test('under a leader that never reports the majority, as in 0.9.0, a call resolves when all have the message', () => {
+test('under a leader that never reports the majority, a call resolves when all have the message', () => {
   const ring = wholeRing(5);
   ring.loses = (_, message) => message.kind === 'ack' && !Reflect.deleteProperty(message, 'wantsReceipts');
   ring.pause('n5', true);

@@ -48,13 +48,8 @@ describe('a value that another server receives', () => {
       [new Date(0), new Set()].map((value) => Object.assign(value, { toJSON: () => 1 })),
     ],
     ['raw JSON', (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON('12345678901234567890')],
-    ['the key exact', { exact: 1 }],
   ])('gives clients the same JSON with %s', (_what, data) => {
     expect(JSON.stringify(copyOf({ data }))).toBe(JSON.stringify({ data }));
-  });
-
-  test('is the exact copy, if a server of 0.9.0 sends two', () => {
-    expect(copyOf({ data: 'a', exact: { data: '\ufeffa' } })).toEqual({ data: '\ufeffa' });
   });
 
   test('can have a thousand levels, and cannot contain itself', () => {

@@ -92,7 +92,7 @@ const stateCodec: Codec = {
 
 /**
  * Replaces `stateCodec` for digests. It prefers the older format, in which a typed array becomes a plain object,
- * because members of 0.9.0 calculate their digests from that format.
+ * because members of 0.10.0 calculate their digests from that format.
  */
 const digestCodec: Codec = {
   ...stateCodec,

@@ -9,8 +9,8 @@
 //   leader → followers  stable, `secured`      for the rest of this view, acknowledge such senders immediately
 //   leader → sender     stable, `secured`      a majority has the messages up to this one
 //
-// So a group that only uses `post()` sends nothing extra. A leader of 0.9.0 never reports `secured`, and the sender
-// then waits until its message is stable, which means that all members have it.
+// So a group that only uses `post()` sends nothing extra. If the leader's report is lost, the sender waits for the
+// next one, or until its message is stable, which means that all members have it.
 //
 // multicast.ts calls these functions. A member's "rank" is its index in the view, and the leader has rank 0.
 import type { StableMessage } from '../protocol/frames.ts';

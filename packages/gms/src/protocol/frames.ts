@@ -19,8 +19,8 @@
 // The lineage identifies the group, and the epoch is the id of the view. A rank is an index in the view's member list.
 //
 // An `ack` is only a header, whose count is 1 for `wantsReceipts`. A `stable` message is a header, which `secured` (6)
-// may follow. Members of 0.9.0 ignore both fields. A `request` is a header and one body. An `ordered` frame is a header
-// and one segment for each request, so the leader can copy the bodies without parsing them.
+// may follow. A `request` is a header and one body. An `ordered` frame is a header and one segment for each request, so
+// the leader can copy the bodies without parsing them.
 
 /** Identifies the group and the view in which a message was sent. Every message carries a stamp. */
 export interface Stamp {

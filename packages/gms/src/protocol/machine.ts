@@ -743,13 +743,13 @@ function onDecided(group: GroupState, from: Address, message: Extract<ControlMes
 }
 
 /**
- * Handles another node's request to join. A joining node also remembers the sender if it is a candidate. A member
- * tells a candidate that the group exists, so that it does not create a second one.
+ * Handles another node's request to join. A joining node also remembers the sender as a candidate. A member
+ * tells the sender that the group exists, so that it does not create a second one.
  */
 function onJoin(group: GroupState, from: Address, message: Extract<ControlMessage, { kind: 'join' }>): void {
   if (message.member.id === group.self.id) return;
   if (group.phase === 'joining') onCandidate(group, from, message);
-  else if (message.isCandidate === true && message.group === group.options.group) {
+  else if (message.group === group.options.group) {
     notifyOutsider(group, message.member.address);
   }
   // Refuse the node's application for membership, or pass it on for the next view change.

@@ -236,7 +236,7 @@ export const controlBody = union({
       delivery: delivery(4),
       /** Whether a member has passed this message on, so that it does not come from the node itself. */
       isForwarded: bool(5),
-      /** Whether the node takes part in choosing who creates the group. Only nodes of 0.9.0 may leave it out. */
+      /** Always true. Only nodes of 0.10.0 read it: without it, they don't let the sender take part in founding. */
       isCandidate: optional(bool(6)),
       /** Whether this candidate leaves it to another one to create the group. It still counts towards `expect`. */
       isJoinOnly: optional(bool(7)),
@@ -253,8 +253,7 @@ export const controlBody = union({
        * Set if the candidate still has the state of an earlier group. The newest state decides who creates the group.
        */
       position: optional(nested(10, statePosition)),
-      /** Only nodes of 0.9.0 that are not candidates send this field. It is ignored. */
-      namesViews: optional(bool(11)),
+      // The number 11 is retired.
     }),
   ],
   /** Refuses a `join`. `not-a-member` means that the sender is not in a group itself. */
@@ -304,11 +303,7 @@ export const controlBody = union({
     message({
       /** Numbers the sender's attempts. All other messages of this transfer repeat the number. */
       transfer: uint(1),
-      /**
-       * The newest format level (the version of the state's encoding) that the sender can read. It is sent for donors
-       * of 0.9.0, which take a missing field for level 1.
-       */
-      level: optional(uint(2)),
+      // The number 2 is retired.
       /** Whether a receiver that has no state must refuse, instead of sending only its position in the order. */
       needsState: optional(bool(3)),
       /**

@@ -31,7 +31,6 @@
 // into the list. An "old" member was in the previous view too. A member is "out" if it is suspected, marked as failed
 // or declared dead.
 import type { Address, Millis } from '@grp/core';
-import { typedArrayLevel } from '@grp/core/internal';
 import { giveWayToKept, hasNoStateFor, isBlank, keptUntil } from './kept-state.ts';
 import { isOut } from '../views/membership.ts';
 import type { ControlBody } from '../protocol/messages.ts';
@@ -320,9 +319,9 @@ function askDonor(group: GroupState): boolean {
   noteDonorProgress(group);
   deadlines.set('donor', now + config.stateTimeoutMs);
 
-  // `level` is the newest version of the state's encoding that this member can read. With `needsState`, a donor that
-  // has no state must refuse. `keptUntil` tells the donor how recent this member's kept state is (0 if there is none).
-  const request = { kind: 'state-request', transfer: incoming.transfer, level: typedArrayLevel } as const;
+  // With `needsState`, a donor that has no state must refuse. `keptUntil` tells the donor how recent this member's kept
+  // state is (0 if there is none).
+  const request = { kind: 'state-request', transfer: incoming.transfer } as const;
   const needsState = !incoming.isBare && group.options.isStateless !== true;
   send(group, donor.address, needsState ? { ...request, needsState, keptUntil: keptUntil(group) } : request);
   return true;

@@ -134,12 +134,12 @@ export function keptPosition({ kept, options }: GroupState): StatePosition | und
   return kept === undefined || options.isStateless ? undefined : { view: kept.view, sequence: kept.log.delivered };
 }
 
-/** Handles a join request while this node is searching too. Remembers the sender if it is a candidate. */
+/** Handles a join request while this node is searching too. Remembers the sender as a candidate. */
 export function onCandidate(group: GroupState, from: Address, message: JoinMessage): void {
   const { options, now, search } = group;
-  const { member, delivery, isCandidate, isForwarded } = message;
+  const { member, delivery, isForwarded } = message;
   noteHeard(group, from);
-  if (isCandidate !== true || isForwarded || message.group !== options.group || delivery !== options.delivery) return;
+  if (isForwarded || message.group !== options.group || delivery !== options.delivery) return;
   const previous = search.candidates.get(member.address);
   if (previous === undefined && search.candidates.size >= candidatesMax) return drop(group, 'too many candidates');
 

@@ -23,7 +23,6 @@ const bodies: readonly ControlBody[] = [
     isJoinOnly: true,
     listedBy: { hashes: [5] },
     position: { view: 2, sequence: 7 },
-    namesViews: true,
   },
   {
     kind: 'promise',
@@ -35,7 +34,7 @@ const bodies: readonly ControlBody[] = [
     isRestoring: true,
   },
   { kind: 'excluded', size: 3, leader: id, survivor: address, strength: { state: 'waiting', history: 'messages' } },
-  { kind: 'state-request', transfer: 1, level: 6, needsState: true, keptUntil: 8 },
+  { kind: 'state-request', transfer: 1, needsState: true, keptUntil: 8 },
   {
     kind: 'state-head',
     transfer: 1,

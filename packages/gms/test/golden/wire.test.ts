@@ -40,11 +40,10 @@ const messages: Readonly<Record<string, GroupMessage>> = {
     requests: [{ id: member.id, next: 9 }],
   },
   'state-chunk': { kind: 'state-chunk', ...stamp, transfer: 1, bytes: Uint8Array.of(1, 2, 3), isLast: true },
-  'state-request with a level': { kind: 'state-request', ...stamp, transfer: 1, level: 4 },
   'verify-request': { kind: 'verify-request', ...stamp, round: 2 },
   'verify-mark': { kind: 'verify-mark', ...stamp, asker: member.id, round: 2, sequence: 120 },
   'verify-answer': { kind: 'verify-answer', ...stamp, round: 2, sequence: 120, status: 'done', digest: 0xdead_beef },
-  'state-request that needs a state': { kind: 'state-request', ...stamp, transfer: 1, level: 4, needsState: true },
+  'state-request that needs a state': { kind: 'state-request', ...stamp, transfer: 1, needsState: true },
   'join with a label': {
     kind: 'join',
     ...stamp,
@@ -76,4 +75,9 @@ test('every golden message has a case', () => expect(Object.keys(golden)).toEqua
 test.each(Object.entries(cases))('%s', (name, { value, write, read }) => {
   expect(read(Uint8Array.from(Buffer.from(golden[name] ?? '', 'hex')))).toEqual(value);
   expect(hex(write())).toBe(golden[name]);
+});
+
+test('the retired field 2 of a state-request, which members of 0.10.0 send, is skipped', () => {
+  const bytes = Uint8Array.from(Buffer.from('25080115070000001803b2010408011004', 'hex'));
+  expect(decode(bytes)).toEqual(messages['state-request']);
 });

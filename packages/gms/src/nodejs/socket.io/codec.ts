@@ -57,13 +57,9 @@ export function encodeValue(message: unknown): Uint8Array {
   return encode(toPlain(message, '', 1), encoding);
 }
 
-/**
- * Decodes a message. Binary data becomes a `Buffer`, as Socket.IO's users expect. A server of 0.9.0 sends some messages
- * as an approximation, with the true message in the field `exact`.
- */
+/** Decodes a message. Binary data becomes a `Buffer`, as Socket.IO's users expect. */
 export function decodeValue(bytes: Uint8Array): unknown {
-  const message = decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength), { extensionCodec });
-  return (message as { readonly exact?: unknown } | null)?.exact ?? message;
+  return decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength), { extensionCodec });
 }
 
 /** Wraps a plain value in an extension type. */
