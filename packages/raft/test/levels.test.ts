@@ -126,14 +126,6 @@ describe('level 6', () => {
     machine.apply(levelEntry(2), 2);
     expect([world.stateLevel, level.current]).toEqual([4, 4]);
   });
-
-  test('does not keep a leader from writing the entry that a peer wants, even if its snapshot has the level', async () => {
-    const { level, machine, world, after } = serverWith({});
-    world.stateLevel = 4;
-    machine.restore(new Uint8Array(0), { isFirst: true, isLast: true });
-    for (const request of [{}, { wantedLevel: 4 }, { wantedLevel: 4 }, { wantedLevel: 99 }]) level.hear(request);
-    expect(await after()).toEqual(['propose 4']);
-  });
 });
 
 describe('a leader', () => {

@@ -79,10 +79,7 @@ test('in each new term, requests wait until the entries of earlier leaders are a
   expect([proposals.length, ended]).toMatchObject([2, [{ type: 'done', answer }]]);
 });
 
-test.each([
-  ['has announced that it reads one', true, 42],
-  ['is of 0.7.0', false, undefined],
-])('a client sends its position, or none, to a server that %s', async (_, announces, position) => {
+test('a client sends its position', async () => {
   const clock = new ManualClock();
   const reader = new FrameReader(Infinity);
   const received: Uint8Array[] = [];
@@ -102,9 +99,9 @@ test.each([
   handlers.onOpen?.();
   await clock.advance(1);
 
-  if (announces) say(frames.writeReadsPositions);
+  say(frames.writeReadsPositions);
   say((writer) => frames.writeServers(writer, []));
   await clock.advance(1);
   const request = frames.decodeClientRequest(received[1] as Uint8Array, new PayloadCodec());
-  expect([request?.position, request?.payload]).toMatchObject([position, { command: answer }]);
+  expect([request?.position, request?.payload]).toMatchObject([42, { command: answer }]);
 });

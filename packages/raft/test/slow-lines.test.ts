@@ -156,7 +156,7 @@ describe('a client', () => {
     expect(hasLeft).toBe(verb === 'leaves');
   });
 
-  test('gets an unencrypted command through a line that only trickles, as in 0.5.0', async () => {
+  test('gets an unencrypted command through a line that only trickles', async () => {
     const { world, client, outcome } = await slowGroup();
     world.network.set({ bandwidth: 2_000 }, { from: 'client' });
     expect(await outcome(client.propose(new Uint8Array(12_000), { session: 'none' }))).toBe('done');

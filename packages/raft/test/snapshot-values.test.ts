@@ -180,7 +180,7 @@ test('rows without a prototype are taken only from a database', () => {
   expect(() => snapshotOf(false)).toThrow('without a prototype');
 });
 
-// The digests are those that 0.9.0 calculates. It has sent the first four results as `JSON.stringify` writes them.
+// Servers of different releases compare these digests. The first four are of what `JSON.stringify` writes.
 test.each<[result: unknown, digest: number]>([
   [new Map([[1, 2]]), digestOf({}, false)],
   [{ mean: Number.NaN }, digestOf({ mean: null }, false)],
@@ -204,7 +204,7 @@ test.each<[result: unknown, reason: string]>([
   [() => {}, 'such as a Map'],
   [new Map([[1, 2]]), 'such as a Map'],
   [{ text: 'é'.repeat(1_000), mean: Number.NaN }, 'mean is NaN'],
-])('the refusal of a result is as long as the response of 0.9.0 (%#)', (result, reason) => {
+])('the refusal of a result is as long as the response with which stored logs were applied (%#)', (result, reason) => {
   const machine = { apply: () => result, snapshot() {}, restore() {} };
   const response = valueMachine(machine, { codec: jsonCodec, report() {} }).stateMachine.apply(jsonCodec.encode(1), 1);
   expect(response.length).toBe(1 + Buffer.byteLength(JSON.stringify(result) ?? ''));

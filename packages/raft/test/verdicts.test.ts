@@ -75,7 +75,7 @@ test('a follower knows the voters of a leader that has started from a snapshot',
 
 test.each([
   ['adds it again', { isOlder: false, learnerCount: 1, leader: expect.any(String) }],
-  ['never adds it again, as in 0.2.0', { isOlder: true, learnerCount: 0, leader: undefined }],
+  ['never adds it again', { isOlder: true, learnerCount: 0, leader: undefined }],
 ])('a learner that retires and was dropped while cut off may go if the leader %s', async (_, expected) => {
   const operator = new Operator(1);
   await operator.found('expect');

@@ -152,7 +152,7 @@ export class ReplicaConsistency implements ReplicaGuard {
    * if this server could not yet record the peer's format level in its directory, and so must not receive its entries.
    */
   answer(request: LevelQuestion & WithCheck): (LevelFacts & WithCheck) | undefined {
-    if (!this.level.hear(request)) return undefined;
+    if (!this.level.follow(request.level ?? 1)) return undefined;
     this.versions.hear(request);
     const check = isCheckRequest(request.check) ? { check: this.check.answer(request.check) } : {};
     return { ...this.level.facts, ...(this.#known > 1 && { machineVersion: this.#known }), ...check };

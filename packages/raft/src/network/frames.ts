@@ -44,9 +44,9 @@ export interface Hello {
   readonly to: string;
   /** The address of `from`, for receivers that do not know it yet. */
   readonly address: string;
-  /** Tells apart groups of the same name. Empty means the same as absent. Older releases neither send nor read it. */
+  /** Tells apart groups of the same name. Empty means the same as absent. */
   readonly groupId?: string | undefined;
-  /** The label (name) of the sender's cluster. Releases before 0.2.0 do not send it, and ignore it. */
+  /** The label (name) of the sender's cluster. */
   readonly label?: string | undefined;
 }
 
@@ -67,8 +67,8 @@ export function decodeHello(bytes: Uint8Array): Hello | undefined {
 }
 
 /**
- * The body of a keep-alive between servers. The side that opened a stream sends it only after it has received one,
- * because the oldest release does not know keep-alives. No Raft message consists of this byte alone.
+ * The body of a keep-alive between servers. The side that opened a stream sends it only after it has received one. No
+ * Raft message consists of this byte alone.
  */
 export const keepalive = Uint8Array.of(11);
 
@@ -179,10 +179,7 @@ export interface ClientRequest {
 
 /** The first byte of a query. It differs from the first byte of every log payload. */
 const queryKind = 64;
-/**
- * Introduces a `position` in front of the payload. Clients send it only to servers that have announced support for it:
- * see `writeReadsPositions`.
- */
+/** Introduces a `position` in front of the payload. */
 const positionKind = 65;
 
 /** Why a request was not executed. The order must not change, because it gives the numbers on the wire. */
@@ -256,7 +253,7 @@ export interface ClientHello {
   readonly label?: string | undefined;
 }
 
-/** Encodes the first frame of a client's stream. Older servers ignore everything after the group. */
+/** Encodes the first frame of a client's stream. */
 export function encodeClientHello(
   group: string,
   { wantsServers = false, label }: Partial<Omit<ClientHello, 'group'>> = {},
@@ -362,7 +359,7 @@ export const serverKeepalive = frameOf(Uint8Array.of(keepaliveTicket, responseTy
 
 /**
  * Sent in place of a keep-alive while a large request is still arriving, to tell the client that the request is making
- * progress. Clients up to 0.5.0 treat it as an ordinary keep-alive. The two zeros stand for `reason` and `leader`.
+ * progress. The two zeros stand for `reason` and `leader`.
  */
 export const serverProgress = frameOf(Uint8Array.of(keepaliveTicket, responseTypes.indexOf('not-done'), 0, 0));
 
@@ -370,7 +367,7 @@ export function isServerProgress(ticket: number, response: ClientResponse): bool
   return ticket === keepaliveTicket && response.type === 'not-done';
 }
 
-/** Announces the store name (ADR 37). Clients up to 0.4.0 ignore it. */
+/** Announces the store name (ADR 37). */
 export function writeStoreName(writer: ByteWriter, name: string): void {
   writeClientResponse(writer, keepaliveTicket, { type: 'session-refused', reason: name });
 }
@@ -380,13 +377,12 @@ export function storeNameIn(ticket: number, response: ClientResponse): string | 
   return ticket === keepaliveTicket && response.type === 'session-refused' ? response.reason : undefined;
 }
 
-/** Announces that this server understands the `position` of a request. Clients up to 0.7.0 ignore it. */
+/**
+ * Announces that this server understands the `position` of a request. Clients of 0.10.0 send no position without this
+ * notice. Later clients take it for a keep-alive.
+ */
 export function writeReadsPositions(writer: ByteWriter): void {
   writeClientResponse(writer, keepaliveTicket, { type: 'done', index: 0, answer: new Uint8Array(0) });
-}
-
-export function isReadsPositions(ticket: number, response: ClientResponse): boolean {
-  return ticket === keepaliveTicket && response.type === 'done';
 }
 
 /**

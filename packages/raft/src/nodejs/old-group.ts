@@ -84,7 +84,7 @@ async function poll(
     // group which has taken over the address.
     if (view === undefined || (groupId?.state === 'final' && view.groupId?.value !== groupId.value)) return;
     if (id !== null && view.leader === id) found.leader = { leader: id, address };
-    // As in an election, the later term counts first. A server of 0.9.0 reports none, so its index alone decides.
+    // As in an election, the later term counts first. If a server cannot report one, its index alone decides.
     const { lastIndex, lastTerm = remains.lastTerm } = view;
     const hasMore = (lastTerm - remains.lastTerm || lastIndex - remains.lastIndex) > 0;
     if (id !== null && hasMore) found.ahead = { id, address, lastIndex };

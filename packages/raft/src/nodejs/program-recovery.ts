@@ -199,11 +199,7 @@ async function captureState(stateMachine: StateMachine): Promise<() => void | Pr
   return () => machine.restore(pieces);
 }
 
-/**
- * Wraps the user's state machine for a recovery. Before a running server writes a snapshot in a newer format, it calls
- * `levels().obtain` to make sure that all servers can read it. The new group has no other servers, so here that call
- * always succeeds, which it reports by returning undefined.
- */
+/** Wraps the user's state machine for a recovery. */
 function offlineMachine(options: CheckedOptions<unknown, unknown, unknown, unknown>): ValueMachine {
   const { stateMachine, codec = jsonCodec, onError, logger } = options;
   const report = reporterOf({ onError, logger: guardedLogger(logger) }, 'raft.error');

@@ -32,8 +32,8 @@ export function machineOfState<State, Command, Answer>(
   functions: StateFunctions<State, Command, Answer>,
 ): VersionedStateMachine<Command, Answer, never> & { readonly state: () => State } {
   // Pass the initial state through the snapshot encoding, so that it looks the same before and after the first restore.
-  // This uses the older encoding, because every release must apply the log to the same initial state. It refuses a
-  // typed array, which a server of 0.9.0 would turn into a plain object.
+  // This uses the older encoding, because a stored log must be replayed from the initial state that it was first
+  // applied to. It refuses a typed array, which that encoding would turn into a plain object.
   const { bytes } = encodeOlderState(functions.initial);
   const initial = (): State => decodeState(bytes).state as State;
   let state = initial();

@@ -296,9 +296,9 @@ function commandsOf<Command>(
       recordOutcome(undefined, result);
       return response;
     } catch (thrown) {
-      // A server of 0.9.0 responds with what `JSON.stringify` makes of a result such as a `Map`. The digest must be the
-      // same here, or a group with both releases would quarantine a healthy server. So must the length, which decides
-      // when sessions are closed (sessions.ts), and thereby which later commands in the log are applied.
+      // Stored logs were applied with responses that held what `JSON.stringify` makes of a result such as a `Map`. The
+      // response must keep that length, which decides when sessions are closed (sessions.ts), and thereby which later
+      // commands a replay applies. The digest must stay too, because servers of different releases compare it.
       const length = codec === jsonCodec ? stringifiedLength(result, answers) : undefined;
       recordOutcome(length === undefined ? outcomes.lost : undefined, result);
       const lost = answers.lost(thrown);

@@ -94,7 +94,7 @@ export interface GroupFacts extends GroupMemory {
   /** Absent for a group that was never restored, recovered or forked. */
   readonly lineage?: string | undefined;
   readonly lastIndex: LogIndex;
-  /** The term of the entry at `lastIndex`. Only responses have it, and none of 0.9.0. */
+  /** The term of the entry at `lastIndex`. Only responses have it, and only while the log is open. */
   readonly lastTerm?: number | undefined;
   /** The last command that the server or its leader has applied, or 0 if the group has no data (see unused.ts). */
   readonly commandIndex?: LogIndex | undefined;
@@ -150,7 +150,7 @@ export interface PeerFacts {
   readonly peer: string;
   /** The server has an empty log and waits to be added. */
   readonly wantsIn: boolean;
-  /** The server's release of grp, such as `0.10.0`, by which later releases can refuse it. 0.9.0 sends none. */
+  /** The server's release of grp, such as `0.10.0`, by which later releases can refuse it. */
   readonly release?: string | undefined;
   /** Absent, with `id` null, if the node has no such group or cannot take part in it yet. */
   readonly view?: GroupFacts | undefined;

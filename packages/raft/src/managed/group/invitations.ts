@@ -13,9 +13,7 @@ import { groupKey } from './identity.ts';
 import { isAwaited } from './pinned.ts';
 import type { GroupState, Peer } from './state.ts';
 
-/**
- * The `groupKey` of a server's group. Undefined if the server can still change its group, or its release has no ids.
- */
+/** The `groupKey` of a server's group. Undefined if the server can still change its group, or the id is not final. */
 function finalGroupOf({ view }: PeerFacts): string | undefined {
   return view?.phase === 'member' && view.groupId?.state === 'final' ? groupKey(view) : undefined;
 }

@@ -18,7 +18,7 @@
 // `ReplicaConsistency` owns this object, and inserts it in front of the state machine (`watch`) and the network
 // (`join`).
 import type { Cancel, Clock, Logger, Millis } from '@grp/core';
-import { causeText, defined, problemOf, sleep } from '@grp/core/internal';
+import { causeText, defined, problemOf } from '@grp/core/internal';
 import type { RaftNetwork } from '../../network/network.ts';
 import type { Raft } from '../../server/api.ts';
 import { isFromMuteServer } from '../../network/peer-requests.ts';
@@ -68,10 +68,8 @@ export interface GroupLevelPorts {
 type Join = RaftNetwork['join'];
 
 const responseTimeoutMs: Millis = 1_000;
-/** How often to retry a mark that could not be written. `obtain` polls at the same interval. */
-const checkIntervalMs: Millis = 200;
-/** How long `obtain` waits for a leader to raise the level. */
-const obtainMs: Millis = 5_000;
+/** How often to retry a mark that could not be written. */
+const markRetryMs: Millis = 200;
 
 const riseHint = 'The format level has risen. A downgrade now needs a release that reads it.';
 const aboveHeldHint = 'The group has this format level already, and formatLevelMax cannot lower it.';
@@ -135,39 +133,6 @@ export class GroupLevel {
       if (refusal !== undefined) return refusal;
     }
     return undefined;
-  }
-
-  /**
-   * Like `raise`, but works on any server: a follower asks its leader to raise the level, and waits for the entry.
-   * @returns Undefined once the log has the level and the directory is marked, or the reason for the failure.
-   */
-  async obtain(level: number): Promise<LevelRefusal | undefined> {
-    const { clock, group } = this.#ports;
-    const deadline = clock.now() + obtainMs;
-    let problem = `no leader has raised the format level to ${level}`;
-    while (this.#applied < level && this.#gate !== undefined && clock.now() < deadline) {
-      try {
-        const { role, leader } = group().raft.status();
-        const refusal = await (role === 'leader' ? this.raise(level) : this.#refusalOfPeers(level));
-        if (refusal !== undefined) return refusal;
-        if (role !== 'leader' && leader !== undefined) {
-          await this.#requestLevel(leader, { wantedLevel: level }, responseTimeoutMs);
-        }
-      } catch (cause) {
-        problem = causeText(cause); // the server is starting, or the leader has changed
-      }
-      if (this.#applied < level) await sleep(clock, checkIntervalMs);
-    }
-    if (this.#applied < level) return { problem, isFinal: false };
-    return this.follow(level) ? undefined : { problem: this.#cannotWrite('this server'), isFinal: false };
-  }
-
-  /** Adopts the level in a peer's request, and starts a rise if the peer asks for one. Returns as `follow` does. */
-  hear({ level = 1, wantedLevel = Infinity }: LevelQuestion): boolean {
-    // Propose the entry even if `current` has the level. It may have come from a snapshot that the peer lacks, and a
-    // server of 0.9.0 waits for an entry before it uses a feature. If this fails, the peer notices that by itself.
-    if (wantedLevel <= this.#ports.newestLevel) this.#attempt(wantedLevel).catch(() => {});
-    return this.follow(level);
   }
 
   /**
@@ -359,7 +324,7 @@ export class GroupLevel {
         logger.log('warn', 'raft.level-not-marked', { group: group().name, problem: causeText(cause) });
       }
       this.#markProblem = problemOf(cause);
-      this.#cancelRetry = clock.wakeAt(clock.now() + checkIntervalMs, () => void this.#updateMark());
+      this.#cancelRetry = clock.wakeAt(clock.now() + markRetryMs, () => void this.#updateMark());
       return false;
     }
   }

@@ -22,8 +22,6 @@ export interface LevelFacts {
 export interface LevelQuestion {
   /** The sender's format level. The receiver marks its directory with it before it responds. */
   readonly level?: number;
-  /** The sender needs this level, and asks its leader to raise it. */
-  readonly wantedLevel?: number;
   /** The sender needs this version of the state machine, and asks its leader to raise it. */
   readonly wantedVersion?: number;
 }
@@ -31,7 +29,7 @@ export interface LevelQuestion {
 /** Whether each level and version in a request or response from the network is either absent or valid. */
 export function hasValidLevels(fields: Record<string, unknown>): boolean {
   const isValid = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
-  return ['level', 'wantedLevel', 'wantedVersion', 'formatLevel', 'machineVersion'].every(
+  return ['level', 'wantedVersion', 'formatLevel', 'machineVersion'].every(
     (name) => fields[name] === undefined || isValid(fields[name]),
   );
 }
