@@ -116,7 +116,7 @@ test.each([
     [7, 7],
     'KV_UNAVAILABLE',
   ],
-  ['names no position to a server of 0.7.0', {}, [], [undefined], 2],
+  ['names no position if the status has none', {}, [], [undefined], 2],
   ['writes although a proxy hangs up on the status and on reads', systemError('ECONNRESET'), [refusal], [0, 900], 2],
   ['writes although its transport has no status', new TypeError('no get'), [refusal], [0, 900], 2],
 ])('a client %s', async (_, status, responses, positions, outcome) => {
@@ -216,7 +216,6 @@ test.each([
     { 'one:1': starting, 'two:1': { position: 1, notReady: 'there is no leader' } },
     'one:1 900',
   ],
-  ['at any server of 0.7.0', { 'one:1': { notReady: 'it reads its log' }, 'two:1': {} }, 'one:1 undefined'],
 ])('a new client writes %s', async (_, statuses, write) => {
   const writes: string[] = [];
   await using kv = clientOf(statuses, writes);

@@ -109,7 +109,7 @@ interface KvHttpOptions extends KnownServers {
 /** The fields of `/v1/kv/status` that the client uses. */
 interface StatusDocument extends Positioned {
   readonly storeId?: string;
-  /** The content types in which the server takes requests. Servers up to 0.9.0 take only JSON, and do not say so. */
+  /** The content types in which the server takes requests. */
   readonly contentTypes?: readonly string[];
   readonly servers?: readonly ({
     readonly id: string;
@@ -509,8 +509,7 @@ export class KvHttpClient implements KvBackend {
       const response = decodeResponse(body);
       return { position: response.position, isTooOld: response.isTooOld, result: () => binary.resultOf(response) };
     } catch (cause) {
-      // Status 415 means that the content type was refused. The server may have been downgraded since its last status,
-      // or the address may be that of a proxy in front of servers of different releases.
+      // Status 415 means that the content type was refused, for example by a proxy that allows only JSON.
       if (!(cause instanceof GrpError) || cause.context['status'] !== 415) throw cause;
       this.#takingBytes.delete(server);
       return undefined;

@@ -141,8 +141,8 @@ export class Positions {
         if (!mayBeRefusalOfProxy(cause)) throw cause;
       });
       if (status === undefined) return this.note(await attempt.read());
-      if (isUsable(status)) return this.note(status);
-      if (isFirstVisit) throw kvError('KV_UNAVAILABLE', { context: { problem: String(status.notReady) } });
+      if (typeof status.notReady !== 'string') return this.note(status);
+      if (isFirstVisit) throw kvError('KV_UNAVAILABLE', { context: { problem: status.notReady } });
       this.note((await attempt.probe()) ?? status);
     } catch (cause) {
       passedOver.add(server);
@@ -154,11 +154,6 @@ export class Positions {
       // too old, the refusal brings a new one.
     }
   }
-}
-
-/** Whether the status can be used: the server is ready, or runs a release without positions. */
-function isUsable({ position, notReady }: Status): boolean {
-  return position === undefined || typeof notReady !== 'string';
 }
 
 /** Whether the error could come from a proxy that blocks the route, by responding with an error or hanging up. */

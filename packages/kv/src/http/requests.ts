@@ -1,5 +1,5 @@
 // The requests of the HTTP client that carry keys and values. Each can be sent as JSON (documents.ts) or as bytes
-// (binary.ts). The client chooses the form for each attempt, because its servers may run different releases.
+// (binary.ts). The client chooses the form for each attempt, because a proxy may refuse bytes.
 import type { AtRevision, Carried } from '../backend.ts';
 import type { CommandRequest } from '../codec.ts';
 import { RangeRequest, RangeResponse } from '../messages.ts';
