@@ -299,7 +299,7 @@ test.each(Object.entries(subjects))('a restored machine of %s continues as the o
   expect(largestBytes, 'the machine has accepted the largest commands').toBeGreaterThan(65_536);
 });
 
-test('kv restores the response to a batch of 16 long reads, which clients up to 0.6.0 send', async () => {
+test('kv restores the response to a batch of 16 long reads, which a stored log may have', async () => {
   const puts = ['a', 'b', 'c'].map((key, id) => ({ id, requests: [kv.put(key, largestValue)] }));
   const before = [...puts, { id: 3, requests: Array.from({ length: 16 }, () => readAll) }];
   expect(await checkRun(store, { before, after: [], pieceBytes: 65_536, hasSession: false })).toBeGreaterThan(43e6);

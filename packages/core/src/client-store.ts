@@ -103,7 +103,7 @@ export class ClientStore extends StoreIdentity {
   /**
    * Records the store name that a server has reported. If that makes the client leave its store, this warns and calls
    * `onChange`. If a learnt address names another store, the client keeps its own and probes.
-   * @param name undefined if the server's release cannot name its store, and '' if the server has no store yet
+   * @param name undefined if the server has not named its store, and '' if the server has no store yet
    */
   override record(server: string, name: StoreName | undefined, isGiven: boolean = this.given.includes(server)): void {
     if (name === undefined || this.isOfNode) return;

@@ -280,12 +280,12 @@ export const httpError = defineErrors({
   NODE_KEY_NEEDED: {
     kind: 'denied',
     message: 'This node serves only clients that have its cluster key.',
-    hint: 'Pass --key-file to the command (in a program, the option keyFile). For other clients, such as curl, start the node with --token-file, and send a token. While you move clients of 0.9.0 to the key, run the node with GRP_INSECURE=1.',
+    hint: 'Pass --key-file to the command (in a program, the option keyFile). For other clients, such as curl, start the node with --token-file, and send a token. While you move clients to the key, run the node with GRP_INSECURE=1.',
   },
   NODE_TLS_NEEDED: {
     kind: 'denied',
     message: 'This node serves other hosts only over TLS.',
-    hint: 'Pass --key-file to the command (in a program, the option keyFile). Other clients use https, and trust the certificate that "grp node ca" prints. While you move clients of 0.9.0 to the key, run the node with GRP_INSECURE=1.',
+    hint: 'Pass --key-file to the command (in a program, the option keyFile). Other clients use https, and trust the certificate that "grp node ca" prints. While you move clients to the key, run the node with GRP_INSECURE=1.',
   },
   NODE_KEY_NONE: {
     kind: 'not-found',

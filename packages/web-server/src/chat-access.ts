@@ -105,7 +105,7 @@ export function createChatAccess({ servers, local, security, vouch, clock }: Cha
 }
 
 /**
- * Call options with a short timeout. The chat cannot respond while it has no majority, or during an upgrade if a change
- * needs the new release. People should then see an error soon, instead of waiting for half a minute.
+ * Call options with a short timeout. The chat cannot respond while it has no majority. People should then see an error
+ * soon, instead of waiting for half a minute.
  */
 export const changeOptions = { timeoutMs: 5_000 };

@@ -2,8 +2,8 @@
 // the right place.
 //
 // A sequence number alone is not always enough for that. A restore or a recovery skips the numbers of lost messages, but
-// a chat that was imported, forked, or restored by 0.9.0 reuses them. So the watch also remembers the ids of recent
-// messages, and compares them with what the server has whenever it reconnects.
+// a chat that was imported or forked reuses them. So the watch also remembers the ids of recent messages, and
+// compares them with what the server has whenever it reconnects.
 import type { ChatMessage } from './results.ts';
 
 /** What a watch remembers of a message, in order to recognize it later. */

@@ -92,7 +92,7 @@ export interface MulticastStatus {
 export interface Reason {
   /** The name of a role or Raft group, or `disk` for the data disk, or `node` for the process as a whole. */
   readonly role: string;
-  /** The kind of reason, such as `no-leader`. Empty if the node's release is too old to send a code. */
+  /** The kind of reason, such as `no-leader`. Empty if the node has sent no code. */
   readonly code: string;
   /** The reason as text for the operator. */
   readonly words: string;

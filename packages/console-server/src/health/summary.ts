@@ -54,10 +54,7 @@ export interface NodeSummary
 /** The state of a cluster at one time. */
 export interface ClusterSummary {
   readonly findings: readonly Finding[];
-  /**
-   * The findings as they are shown to people, with those that result from unreachable nodes merged into one. Older
-   * releases do not report it.
-   */
+  /** The findings as they are shown to people, with those that result from unreachable nodes merged into one. */
   readonly headlines: readonly Headline[];
   /** Nodes with problems come first. */
   readonly nodes: readonly NodeSummary[];

@@ -31,8 +31,8 @@ export interface ChainOptions {
 export type ChainInput =
   | { readonly type: 'opened'; readonly stream: number }
   /**
-   * The server has confirmed `bytes` in total, and accepts `windowBytes` beyond that. A window of 0 means that its
-   * release is too old to be in a chain.
+   * The server has confirmed `bytes` in total, and accepts `windowBytes` beyond that. A window of 0 means that it
+   * cannot be in a chain.
    */
   | { readonly type: 'taken'; readonly stream: number; readonly bytes: number; readonly windowBytes: number }
   /** The server has the whole content on disk. */
@@ -59,7 +59,7 @@ interface Stream {
   /** How many bytes the server has confirmed, and when it last did so. */
   takenBytes: number;
   takenAt: Millis;
-  /** Undefined until the server has responded. 0 if its release is too old to be in a chain. */
+  /** Undefined until the server has responded. 0 if it cannot be in a chain. */
   windowBytes: number | undefined;
   /** The offset in the last `allow` effect. */
   allowedBytes: number;

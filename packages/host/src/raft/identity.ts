@@ -148,9 +148,8 @@ export function sealedMark(folder: string): string {
 }
 
 /**
- * Creates the `sealedMark`. It makes a recovery ask for the key. It also tells a node of 0.9.0, should the operator go
- * back to that release, never to accept unencrypted streams for this group. A failure, such as on a full disk, must not
- * keep the server from starting, and the next start tries again.
+ * Creates the `sealedMark`. It makes a recovery ask for the key. A failure, such as on a full disk, must not keep
+ * the server from starting, and the next start tries again.
  */
 export async function markSealed(folder: string): Promise<void> {
   await writeFile(sealedMark(folder), '', { flag: 'wx', mode: 0o600, flush: true }).catch(() => {});

@@ -478,7 +478,7 @@ interface Founding {
 export interface Stamp {
   /** The value of `TrackerState.runMs` at that time, which determines the expiry. */
   readonly runMs: number;
-  /** The wall-clock time. Trackers of 0.9.0 need it to read the record. */
+  /** The wall-clock time. The journal's format requires it, and older records have no `runMs`. */
   readonly wallMs: number;
 }
 

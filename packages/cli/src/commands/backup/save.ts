@@ -220,7 +220,7 @@ export async function saveCluster(
       nodes,
     });
     if (backup.missing.length === 0) {
-      // The backup is good even if a node does not take note. A node of 0.9.0 does not have this route.
+      // The backup is good even if a node does not take note.
       const holders = asked.filter((node) => node.groups.length > 0);
       await Promise.allSettled(
         holders.map(({ client }) => client.ask(backupDoneRoute, {}, { timeoutMs: doneTimeoutMs })),
