@@ -11,7 +11,7 @@ import { GrpError, type Address, type Clock, type Millis, type StreamEnd, type S
 import type { Membership } from '@grp/host';
 import { forward, replicatedLog, type HostedGroup } from '@grp/host/internal/raft';
 import type { KvMember } from '@grp/kv';
-import { kvError, type ReplicatedLog } from '@grp/kv/internal';
+import { kvError, skipLevel, type ReplicatedLog } from '@grp/kv/internal';
 import { positionInRefusal, summaryOf } from '@grp/raft/internal';
 
 interface KvLogOptions {
@@ -19,6 +19,8 @@ interface KvLogOptions {
   readonly clock: Clock;
   /** The node's member list. Undefined if it does not run SWIM. */
   readonly membership: Membership | undefined;
+  /** Whether the store has the format level of the skip command, and has it from a snapshot. */
+  readonly hasSkipSnapshot: () => boolean;
 }
 
 /**
@@ -122,6 +124,15 @@ export class KvLog implements ReplicatedLog {
   /** Whether this server discarded a damaged end of its log at startup, and so may have lost acknowledged writes. */
   hasDroppedWrites(): boolean {
     return this.#options.group.server.hasDroppedWrites;
+  }
+
+  /**
+   * A server of 0.10.0 ignores the entry that raises the level of its store, and takes that level only from a snapshot.
+   * After the entry alone, it would ignore the skip command, and count other revisions than this server.
+   */
+  async allowSkips(signal: AbortSignal): Promise<boolean> {
+    const { group, hasSkipSnapshot } = this.#options;
+    return hasSkipSnapshot() || group.server.raiseBySnapshot(skipLevel, signal);
   }
 
   /** Returns how much the store can grow before it reaches the memory limit of any server. */

@@ -13,7 +13,7 @@ import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
 import { type OfflineState, type InternalRoleContext } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup } from '@grp/host/internal/raft';
 import { Kv, kvConfig, type LeaseRoute } from '@grp/kv';
-import { KvMachine, KvService, skipLostRevisions } from '@grp/kv/internal';
+import { KvMachine, KvService, skipLevel, skipLostRevisions } from '@grp/kv/internal';
 import { raftError } from '@grp/raft/internal';
 import { etcdServer } from './etcd.ts';
 import { jobMetrics, jobRoutes } from './jobs.ts';
@@ -80,6 +80,20 @@ class LimitedLog extends KvLog {
   }
 }
 
+/** Lets the group raise the store's format level, and tells whether the store has that level from a snapshot. */
+function levelOf(machine: KvMachine) {
+  // The entry can also be replayed at a start, if the server was stopped before a snapshot had replaced it.
+  let isRaisedByEntry = false;
+  const raise = (level: number): void => {
+    machine.raiseLevel(level);
+    isRaisedByEntry ||= level >= skipLevel;
+  };
+  return {
+    leveled: { level: () => machine.level, raise },
+    hasSkipSnapshot: (): boolean => machine.level >= skipLevel && !isRaisedByEntry,
+  };
+}
+
 /** A leaving node waits this long for its own program's calls, but at most half of the time it has left to stop. */
 const finishMs: Millis = 1_000;
 
@@ -128,8 +142,8 @@ export async function openKvRole(
   // - `clientRole`, `isBesideApi`: clients use this role's port, which listens on the same host as the HTTP API.
   // - `checked`: the digests by which the servers compare their replicas.
   // - `sized`: measures the state, so that the leader can keep it within the memory of the smallest server.
-  // - `leveled`: the state has its format level from its first snapshot on, so no entry needs to raise it.
-  const leveled = { level: () => machine.level, raise: () => {} };
+  // - `leveled`: the state's format level, which rises when a sole voter first needs the skip command.
+  const { leveled, hasSkipSnapshot } = levelOf(machine);
   const limits = new AgreedLimits(
     context,
     { machine, table: kvConfig, group: kvGroup, given, wasGivenBefore: true },
@@ -144,7 +158,7 @@ export async function openKvRole(
   );
   const { group } = limits;
 
-  const log = new LimitedLog({ group, clock, membership: context.membership }, limits);
+  const log = new LimitedLog({ group, clock, membership: context.membership, hasSkipSnapshot }, limits);
   const service = new KvService({
     machine,
     log,
@@ -198,13 +212,14 @@ export async function openKvRole(
 export function offlineStore(): OfflineState {
   const machine = new KvMachine();
   // A restored state may lack the latest revisions, which lock holders may still be using as fencing tokens. `rewrite`
-  // skips past them, so that new tokens are greater. A fork keeps its format level, so that it can be downgraded.
+  // skips past them, so that new tokens are greater.
   return {
     stateMachine: new LimitedState({ machine, table: kvConfig }),
     level: () => machine.level,
-    rewrite({ isFork = false } = {}) {
+    raiseLevel: (level) => machine.raiseLevel(level),
+    rewrite() {
       skipLostRevisions(machine.state.store, Date.now());
-      if (!isFork) machine.allowSkips();
+      machine.raiseLevel(skipLevel);
     },
   };
 }

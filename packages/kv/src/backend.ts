@@ -183,6 +183,11 @@ export interface ReplicatedLog {
    * The result is valid once `serving` is true.
    */
   hasDroppedWrites?(): boolean;
+  /**
+   * Brings the store to the format level of the skip command (clock-revisions.ts), so that every replica applies that
+   * command. Resolves with false if that is not possible, because this server is no longer the only voter.
+   */
+  allowSkips?(signal: AbortSignal): Promise<boolean>;
   /** Returns how many bytes the store can grow before it reaches the memory limit of any server. */
   freeBytes?(): number;
   /** Returns the servers that replicate this log. */

@@ -8,8 +8,8 @@
 // - `DroppedRevisions`: a server that discarded the damaged tail of its log skips a million revisions.
 //
 // The last two propose a "clock command", so that every replica makes the same jump. That command has no effect on
-// revisions that come from a clock, so a restored or recovered store proposes a "skip command" instead, which needs
-// format level 7. No other store reaches that level, so that an earlier release can still open it.
+// revisions that come from a clock, so such a store skips with a "skip command" instead. Lower format levels than 7
+// ignore that command, so `DroppedRevisions` first raises the level.
 // See docs/adr/0022-revisions-from-the-clock.md.
 import type { Clock, Millis } from '@grp/core';
 import { sleep, checkValue, is, decodeShape, encodeShape, message, uint } from '@grp/core/internal';
@@ -62,7 +62,7 @@ export function applyClockCommand(store: Store, command: Uint8Array): boolean {
   return true;
 }
 
-/** The format level of a restored or recovered store, which may contain the skip command. */
+/** The format level from which a store applies the skip command. */
 export const skipLevel = 7;
 const skipRevisionsField = 14;
 /**
@@ -133,14 +133,11 @@ const droppedRevisionsMax = 1e6;
 export class DroppedRevisions {
   readonly #log: ReplicatedLog;
   readonly #store: () => Store;
-  /** Returns the format level of the store. */
-  readonly #level: () => number;
   #isOver = false;
 
-  constructor(log: ReplicatedLog, store: () => Store, level: () => number) {
+  constructor(log: ReplicatedLog, store: () => Store) {
     this.#log = log;
     this.#store = store;
-    this.#level = level;
   }
 
   /** The reason why writes must wait, or undefined if they can proceed. */
@@ -162,8 +159,10 @@ export class DroppedRevisions {
     if (this.obstacle === undefined) return true;
     await this.#log.readBarrier({ signal });
     const revision = this.#store().revision + droppedRevisionsMax;
-    if (this.#level() >= skipLevel) await this.#log.propose(encodeShape(SkipCommand, { revision }), { signal });
-    else if (revision < clockRevisionMin) await this.#log.propose(encodeShape(ClockCommand, { revision }), { signal });
+    if (revision < clockRevisionMin) await this.#log.propose(encodeShape(ClockCommand, { revision }), { signal });
+    else if (await this.#log.allowSkips?.(signal)) {
+      await this.#log.propose(encodeShape(SkipCommand, { revision }), { signal });
+    }
     return true;
   }
 }

@@ -1,6 +1,6 @@
 // For other packages of grp. These names can change in any release.
 export type { ReplicatedLog } from './backend.ts';
-export { skipLostRevisions } from './clock-revisions.ts';
+export { skipLevel, skipLostRevisions } from './clock-revisions.ts';
 export { kvError } from './errors.ts';
 export type { EtcdCluster } from './etcd/ports.ts';
 export { EtcdServer } from './etcd/server.ts';

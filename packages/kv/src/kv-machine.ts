@@ -73,11 +73,11 @@ export class KvMachine {
   }
 
   /**
-   * Raises the state to the level of the skip command. Call this only on a state that is about to become the first
-   * snapshot of a restored or recovered group, so that all its servers have the level from their first entry on.
+   * Raises the format level. Call this for the log entry that does so, or on a state that is about to become the first
+   * snapshot of a new group. Of all levels, only that of the skip command changes what the store does.
    */
-  allowSkips(): void {
-    this.#replicated = { ...this.#replicated, level: skipLevel };
+  raiseLevel(level: number): void {
+    if (level >= skipLevel) this.#replicated = { ...this.#replicated, level: skipLevel };
   }
 
   /**

@@ -128,7 +128,7 @@ export class KvService implements KvBackend {
     // Writes wait while the store's revision still has to jump ahead (clock-revisions.ts).
     const storeOf = (): Store => this.store;
     const clockStart = clockRevisions === true ? new ClockStart(log, storeOf) : undefined;
-    const droppedRevisions = new DroppedRevisions(log, storeOf, () => machine.level);
+    const droppedRevisions = new DroppedRevisions(log, storeOf);
     const writeObstacle = (): string | undefined => clockStart?.obstacle ?? droppedRevisions.obstacle;
 
     this.#retryingLog = new RetryingLog(log, { clock, config: this.#config, closed, writeObstacle });

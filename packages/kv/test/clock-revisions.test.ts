@@ -81,6 +81,10 @@ function open(wallMs: number, machine = new KvMachine(), { hasDropped = false, i
         },
         serving: true,
         hasDroppedWrites: () => hasDropped,
+        async allowSkips() {
+          machine.raiseLevel(7);
+          return true;
+        },
       };
       return new Kv(new KvService({ machine, log, clock, random, clockRevisions: !hasDropped }), { clock });
     },
@@ -118,22 +122,25 @@ test('a server that has dropped its last writes skips their revisions once', asy
   apply(machine, put('a', ''));
   const server = open(today, machine, { hasDropped: true });
   expect([await server.put(), await server.put()]).toEqual([1_000_003, 1_000_004]);
+  expect(machine.level, 'a store that counts from 1 needs no higher level').toBe(1);
 });
 
 test('a restored server skips them too, and its snapshots keep the level for that', async () => {
   const restored = new KvMachine();
   skipLostRevisions(restored.state.store, today);
-  restored.allowSkips();
+  restored.raiseLevel(7);
   const machine = clone(restored, new KvMachine());
   const server = open(today, machine, { hasDropped: true });
   expect([machine.level, await server.put()]).toEqual([7, today * 1_000 + 1_000_001]);
 });
 
-test('any other server stays at its level, and does not wait for a higher one', async () => {
+test('any other store with revisions from the clock first raises its level, but only after dropped writes', async () => {
   const machine = new KvMachine();
   skipLostRevisions(machine.state.store, today);
-  expect(await open(today, machine, { hasDropped: true }).put()).toBe(today * 1_000 + 1);
-  expect(clone(machine, new KvMachine()).level).toBe(1);
+  const intact = clone(machine, new KvMachine());
+  expect([await open(today, intact).put(), intact.level]).toEqual([today * 1_000 + 1, 1]);
+  expect(await open(today, machine, { hasDropped: true }).put()).toBe(today * 1_000 + 1_000_001);
+  expect(clone(machine, new KvMachine()).level).toBe(7);
 });
 
 test('a store that has counted from 1 continues while its servers get the option', async () => {

@@ -1,4 +1,4 @@
-// After a restore or a recovery, no number is issued twice and no lock goes on. Nothing else raises the format level.
+// After a restore or a recovery, no number is issued twice and no lock goes on.
 import { cp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ChatClient } from '@grp/chat';
@@ -97,10 +97,10 @@ test.each(['restore', 'recovery'])(
   },
 );
 
-test('a fork and a corrupt level mark leave the level as it is', { timeout: 60_000 }, async () => {
+test('a fork raises only the level of kv, even with a corrupt level mark', { timeout: 60_000 }, async () => {
   const { dataDir, start } = await setUp(['kv', 'chat']);
   await (await start()).stop({ leave: false });
   await forkGroups({ dataDir, label: 'staging', singleCopy: true });
   await writeFile(join(dataDir, 'raft/kv/log/9999999999999999-0.snapshot'), 'corrupt');
-  expect(await levelsOf(await start('staging'))).toEqual(['6', '6']);
+  expect(await levelsOf(await start('staging'))).toEqual(['7', '6']);
 });

@@ -95,7 +95,7 @@ test('a snapshot of version 7 keeps its bytes, and only it allows the skip comma
   expect(base64(snapshotBytes(restored))).toBe(snapshot);
   for (const machine of [usual, restored, restored]) machine.apply(Buffer.from(skip, 'base64'));
   expect([usual.state.store.revision, restored.state.store.revision]).toEqual([8, 1e15]);
-  usual.allowSkips();
+  usual.raiseLevel(7);
   expect(base64(snapshotBytes(usual))).toBe(snapshot);
 });
 

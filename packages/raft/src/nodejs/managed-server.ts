@@ -55,7 +55,7 @@ import type { Raft, RaftEvent, RaftOptions, ReadOptions } from '../server/api.ts
 import type { StateMachine } from '../state/state-machine.ts';
 import { newcomer, type Identity, type ServerFolder } from './server-folder.ts';
 import { ServerReporter } from './server-reporter.ts';
-import { openBackup, takeSnapshot } from './server-snapshots.ts';
+import { openBackup, raiseBySnapshot, takeSnapshot } from './server-snapshots.ts';
 import type { OpenDisk } from './server-system.ts';
 
 /** What a server gets from the node or program that runs it. */
@@ -434,6 +434,17 @@ export class ManagedServer {
    */
   takeSnapshot(timeoutMs: Millis, signal?: AbortSignal): Promise<boolean> {
     return takeSnapshot(this, timeoutMs, signal);
+  }
+
+  /**
+   * Raises the format level in such a way that every server, now or after a restart, restores a snapshot of that level
+   * before it applies a later entry. To that end, a snapshot replaces the level's entry before any learner receives it.
+   * Only a sole voter can commit an entry in that way, so any other server returns false. It does not ask the learners,
+   * so the last release must be able to read the level.
+   * @throws GrpError as `Raft.propose`
+   */
+  raiseBySnapshot(level: number, signal: AbortSignal): Promise<boolean> {
+    return raiseBySnapshot(this, level, signal);
   }
 
   /**

@@ -1,11 +1,14 @@
-// Snapshots on demand, for an operator's request or a backup. `ManagedServer` (managed-server.ts) offers both functions
-// as methods, and documents them. `Raft` only starts a snapshot, so these functions poll its status for the result.
+// Snapshots on demand, for an operator's request, a backup or a new format level. `ManagedServer` (managed-server.ts)
+// offers these functions as methods, and documents them. `Raft` only starts a snapshot, so they poll its status.
 import type { Clock, Millis } from '@grp/core';
 import { defined, sleep } from '@grp/core/internal';
 import type { Log, SnapshotReader } from '@grp/storage';
 import { raftError } from '../errors.ts';
 import type { ReplicaConsistency } from '../managed/consistency.ts';
+import { levelEntry } from '../managed/level/rules.ts';
+import { allVoters } from '../protocol/configurations.ts';
 import type { Raft } from '../server/api.ts';
+import { compactThrough } from '../server/node.ts';
 import { snapshotError } from '../server/snapshot-failures.ts';
 
 interface SnapshotServer {
@@ -15,7 +18,7 @@ interface SnapshotServer {
   readonly consistency: ReplicaConsistency;
 }
 
-/** How often `takeSnapshot` and `openBackup` recheck the status. */
+/** How often to recheck the status. */
 const recheckMs: Millis = 20;
 /** How long `openBackup` waits for a leader to be elected. */
 const leaderWaitMs: Millis = 2_000;
@@ -37,6 +40,25 @@ export async function takeSnapshot(server: SnapshotServer, timeoutMs: Millis, si
     signal?.throwIfAborted();
     await sleep(clock, recheckMs);
   }
+  return true;
+}
+
+export async function raiseBySnapshot(server: SnapshotServer, level: number, signal: AbortSignal): Promise<boolean> {
+  const { raft, clock, consistency } = server;
+  const { id, configuration } = raft.status();
+  if (allVoters(configuration).some((voter) => voter !== id)) return false;
+
+  // A learner that had received the entry would not need the snapshot, and would never install it.
+  await consistency.level.withoutPeers(async () => {
+    await raft.propose(levelEntry(level), { signal });
+    // The response can arrive before `appliedIndex` includes the entry.
+    const { commitIndex } = raft.status();
+    compactThrough(raft, commitIndex);
+    while (raft.status().firstIndex <= commitIndex) {
+      signal.throwIfAborted();
+      await sleep(clock, recheckMs);
+    }
+  });
   return true;
 }
 

@@ -120,6 +120,12 @@ export function summaryOf(raft: Raft | undefined): RaftSummary | undefined {
   return raft instanceof RaftNode ? RaftNode.summaryOf(raft) : raft?.status();
 }
 
+/** Starts a snapshot, after which the log loses its entries up to `index`, even those that a follower still needs. */
+export function compactThrough(raft: Raft, index: LogIndex): void {
+  raft.snapshot();
+  if (raft instanceof RaftNode) RaftNode.compactThrough(raft, index);
+}
+
 const portChecks: OptionChecks<RaftPorts> = {
   log: required(is.objectWith('append', 'on')),
   network: required(is.objectWith('join')),
@@ -218,6 +224,10 @@ class RaftNode implements Raft {
   /** This is static so that it doesn't appear as a method on the object that applications receive. */
   static summaryOf(node: RaftNode): RaftSummary | undefined {
     return node.#endReason === undefined ? node.#parts?.replica.summary() : undefined;
+  }
+
+  static compactThrough(node: RaftNode, index: LogIndex): void {
+    node.#running().replica.mend(index);
   }
 
   async start(): Promise<void> {

@@ -93,6 +93,8 @@ export class GroupLevel {
   #gate: LevelGate | undefined;
   /** The attempts to raise the level that are in progress, by target level. */
   readonly #raising = new Map<number, Promise<LevelRefusal | undefined>>();
+  /** Whether Raft's messages to the peers are dropped: see `withoutPeers`. */
+  #isMuted = false;
   #cancelRetry: Cancel = () => {};
   /** The reason for the last failure to write the mark. */
   #markProblem: string | undefined;
@@ -133,6 +135,16 @@ export class GroupLevel {
       if (refusal !== undefined) return refusal;
     }
     return undefined;
+  }
+
+  /** Runs `work`, and meanwhile drops Raft's messages to the peers. Raft recovers from that as from any other loss. */
+  async withoutPeers(work: () => Promise<void>): Promise<void> {
+    this.#isMuted = true;
+    try {
+      await work();
+    } finally {
+      this.#isMuted = false;
+    }
   }
 
   /**
@@ -215,7 +227,9 @@ export class GroupLevel {
     });
     return {
       ...peers,
-      send: (to, message) => gate.send(to, message),
+      send: (to, message) => {
+        if (!this.#isMuted) gate.send(to, message);
+      },
       close: () => {
         gate.close();
         peers.close();
