@@ -32,6 +32,10 @@ const unit = {
     '--disable-warning=GrpWarning', // Many tests provoke these warnings. Listeners still receive them.
     '--min-semi-space-size=64', // Simulations allocate heavily, so a small heap would be collected too often.
     '--initial-old-space-size=768',
+    // By default, V8 collects the whole heap after every 64 MiB of buffers, which a few simulated disks allocate.
+    '--external-memory-accounted-in-global-limit',
+    '--no-flush-bytecode',
+    '--no-memory-reducer',
   ],
   testTimeout: 180_000, // Simulations take five times as long on a busy machine.
   expect: { poll: { timeout: 60_000, interval: 20 } },

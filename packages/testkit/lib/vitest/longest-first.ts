@@ -10,7 +10,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 const longest = `
   cli/every-command link/udp cli/released/released transport-udp/conformance scripts/wrong-calls
   kv-server/kv scripts/readme-programs raft/client raft/open-raft cli/demo dfs-server/open-dfs storage/badfs
-  scripts/convention node/old-handshake cli/tutorials kv-server/limits dfs/nodejs/client node/gms-founding
+  scripts/convention cli/tutorials kv-server/limits dfs/nodejs/client node/gms-founding
   scripts/options dfs/nodejs/transfer cli/system-pages chat/client console/web cli/cluster cli/departure cli/dfs
   node/damage console/console cli/operations-page dfs-server/s3 cli/job cli/contract cli/input cli/node kv-server/stores
   cli/oldest-node cli/wall-levels cli/dfs-interrupted
