@@ -84,9 +84,6 @@ catalogs:
     '@opentelemetry/sdk-trace':
       specifier: 3.1.2
       version: 3.1.2
-    '@oslojs/asn1':
-      specifier: 1.0.0
-      version: 1.0.0
     '@preact/signals':
       specifier: 2.11.4
       version: 2.11.4
@@ -218,9 +215,6 @@ importers:
       '@grp/core':
         specifier: workspace:^
         version: link:../core
-      '@oslojs/asn1':
-        specifier: 'catalog:'
-        version: 1.0.0
 
   packages/chat:
     dependencies:
@@ -1841,12 +1835,6 @@ packages:
   '@opentelemetry/semantic-conventions@1.45.0':
     resolution: {integrity: sha512-aOP45mbcOKbQVvFWfQmgoOPT8R2iwbbbgl83k4CujGV9BrJhFr3qG55MFpwFs4YLabpuW3HhzUY9eQxPlDqaZw==}
     engines: {node: '>=14'}
-
-  '@oslojs/asn1@1.0.0':
-    resolution: {integrity: sha512-zw/wn0sj0j0QKbIXfIlnEcTviaCzYOY3V5rAyjR6YtOByFtJiT574+8p9Wlach0lZH9fddD4yb9laEAIl4vXQA==}
-
-  '@oslojs/binary@1.0.0':
-    resolution: {integrity: sha512-9RCU6OwXU6p67H4NODbuxv2S3eenuQ4/WFLrsq+K/k682xrznH5EVWA7N4VFk9VYVcbFtKqur5YQQZc0ySGhsQ==}
 
   '@oxc-parser/binding-android-arm-eabi@0.156.0':
     resolution: {integrity: sha512-RMq7DKNzEp1T51QKNLTn0NryNEt2IYfh7mZBlIdi2Ju52ltOEDMeIXv0XBpA6dL7j7ChjlcovtGcc1Jv4qMipg==}
@@ -5490,12 +5478,6 @@ snapshots:
       '@opentelemetry/semantic-conventions': 1.45.0
 
   '@opentelemetry/semantic-conventions@1.45.0': {}
-
-  '@oslojs/asn1@1.0.0':
-    dependencies:
-      '@oslojs/binary': 1.0.0
-
-  '@oslojs/binary@1.0.0': {}
 
   '@oxc-parser/binding-android-arm-eabi@0.156.0':
     optional: true

@@ -97,7 +97,6 @@ catalog:
   typescript: 7.0.2
   vitest: 5.1.0
   yaml: 2.9.1
-  '@oslojs/asn1': 1.0.0
   '@preact/signals': 2.11.4
   axe-core: 4.14.1
   playwright-core: 1.65.1

@@ -149,10 +149,6 @@ async function writeStandalone(root: string, to: string, libraries: readonly str
   }
   // Every command loads this file. Its library has sixteen modules, of which it needs only one small function.
   await inlinePackages(join(to, 'node_modules/@grp/core/dist/internal-text.js'));
-  // Every command with a key loads the encoder for certificates, whose nine modules load faster as one file.
-  const [authority] = globSync(join(to, 'node_modules/@grp/certificates/dist/authority-*.js'));
-  if (authority === undefined) throw new Error('@grp/certificates has no separate file for its authority');
-  await inlinePackages(authority);
 
   // Write the files that re-export the entry points.
   for (const { name, script } of entries) {

@@ -19,14 +19,7 @@ test('a program with a store and jobs installs only these libraries, and nothing
   expect(installed).toEqual(expect.arrayContaining(['@grp/host', '@grp/kv', '@grp/raft', 'croner']));
   expect(installed.filter((name) => /chat|dfs|s3|gms|tracker|fastify/.test(name))).toEqual([]);
   expect(installed.filter(isOurs).length).toBeLessThanOrEqual(13);
-  expect(installed.filter((name) => !isOurs(name)).toSorted()).toEqual([
-    '@exodus/bytes',
-    '@oslojs/asn1',
-    '@oslojs/binary',
-    'croner',
-    're2js',
-    'yaml',
-  ]);
+  expect(installed.filter((name) => !isOurs(name)).toSorted()).toEqual(['@exodus/bytes', 'croner', 're2js', 'yaml']);
 });
 
 test('a program with files installs no chat, store, groups, tracker or web framework', () => {
