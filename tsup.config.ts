@@ -31,6 +31,8 @@ export default defineConfig([
     entry: placed([...exported, ...(grp.programs ?? []), ...programsByUrl()]),
     format: 'esm',
     sourcemap: true,
+    // Each package ships `src` for its declaration maps, so the source maps point there too instead of embedding a copy.
+    esbuildOptions: (options) => void Object.assign(options, { sourcesContent: false }),
     skipNodeModulesBundle: true,
     esbuildPlugins: [
       { name: 'import-bundles', setup: importBundles },

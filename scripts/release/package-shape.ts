@@ -1,10 +1,11 @@
 // Checks that every package is fit to publish, as the last step of `npm run verify`. Its licence must be MIT, publint
 // must accept its package.json and files, and attw ("Are the Types Wrong?") must be able to resolve the types of its
-// exports in the packed tarball.
+// exports in the packed tarball. Each source that a map names must be in the tarball, so that stack traces and "go to
+// definition" reach it, and no map may embed a second copy.
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, posix } from 'node:path';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
 import { publicPackages } from '../workspace/packages.ts';
@@ -15,23 +16,50 @@ for (const { folder, manifest } of publicPackages('.')) {
   if (manifest.license !== 'MIT') problems.push(`${manifest.name}: the licence field must be MIT`);
   const { messages, pkg } = await publint({ pkgDir: folder, strict: true });
   for (const message of messages) problems.push(`${manifest.name}: ${formatMessage(message, pkg) ?? message.code}`);
-  if (manifest.exports !== undefined) checkTypes(folder, manifest.name);
+  const packed = pack(folder);
+  if (manifest.exports !== undefined) checkTypes(packed, manifest.name);
+  checkMaps(packed, folder, manifest.name);
   process.stdout.write(`${manifest.name}: checked\n`);
 }
 rmSync(out, { recursive: true, force: true });
 for (const problem of problems) process.stderr.write(`${problem}\n`);
 process.exitCode = problems.length === 0 ? 0 : 1;
 
-function checkTypes(folder: string, name: string): void {
+/** The tarball of a package, and the files in it, whose paths are relative to the package. */
+interface Packed {
+  readonly filename: string;
+  readonly files: readonly { readonly path: string }[];
+}
+
+interface SourceMap {
+  readonly sources: readonly string[];
+  readonly sourcesContent?: readonly unknown[];
+}
+
+function pack(folder: string): Packed {
+  const printed = execFileSync('pnpm', ['pack', '--pack-destination', out, '--json'], {
+    cwd: folder,
+    encoding: 'utf8',
+  });
+  return JSON.parse(printed) as Packed;
+}
+
+function checkTypes({ filename }: Packed, name: string): void {
   try {
-    const packed = execFileSync('pnpm', ['pack', '--pack-destination', out, '--json'], {
-      cwd: folder,
-      encoding: 'utf8',
-    });
-    const { filename } = JSON.parse(packed) as { filename: string };
     execFileSync('attw', [filename, '--profile', 'esm-only', '--format', 'ascii'], { encoding: 'utf8', stdio: 'pipe' });
   } catch (error) {
     const { stdout = '', stderr = '' } = error as { stdout?: string; stderr?: string };
     problems.push(`${name}: ${stdout}${stderr}`);
+  }
+}
+
+function checkMaps({ files }: Packed, folder: string, name: string): void {
+  const shipped = new Set(files.map(({ path }) => path));
+  for (const map of [...shipped].filter((path) => path.endsWith('.map'))) {
+    const { sources, sourcesContent } = JSON.parse(readFileSync(join(folder, map), 'utf8')) as SourceMap;
+    if (sourcesContent !== undefined) problems.push(`${name}: ${map} embeds its sources`);
+    for (const source of sources.map((path) => posix.join(posix.dirname(map), path))) {
+      if (!shipped.has(source)) problems.push(`${name}: ${map} names ${source}, which is not in the package`);
+    }
   }
 }
