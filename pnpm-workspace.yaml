@@ -8,7 +8,7 @@ packages:
 publicHoistPattern:
   - '@11ty/eleventy'
   - '@11ty/eleventy-plugin-syntaxhighlight'
-  - '@arethetypeswrong/cli'
+  - '@arethetypeswrong/core'
   - '@bufbuild/buf'
   - '@bufbuild/protoc-gen-es'
   - '@changesets/cli'
@@ -51,7 +51,7 @@ catalog:
   '@bufbuild/buf': 1.75.0
   '@bufbuild/protobuf': 2.17.0
   '@bufbuild/protoc-gen-es': 2.17.0
-  '@arethetypeswrong/cli': 0.18.5
+  '@arethetypeswrong/core': 0.18.5
   '@aws-sdk/client-s3': 3.1194.0
   '@changesets/cli': 3.0.3
   '@grpc/grpc-js': 1.14.7

@@ -6,6 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, posix } from 'node:path';
+import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
 import { publicPackages } from '../workspace/packages.ts';
@@ -14,10 +15,11 @@ const problems: string[] = [];
 const out = mkdtempSync(join(tmpdir(), 'grp-pack-'));
 for (const { folder, manifest } of publicPackages('.')) {
   if (manifest.license !== 'MIT') problems.push(`${manifest.name}: the licence field must be MIT`);
-  const { messages, pkg } = await publint({ pkgDir: folder, strict: true });
-  for (const message of messages) problems.push(`${manifest.name}: ${formatMessage(message, pkg) ?? message.code}`);
   const packed = pack(folder);
-  if (manifest.exports !== undefined) checkTypes(packed, manifest.name);
+  const tarball = new Uint8Array(readFileSync(packed.filename));
+  const { messages, pkg } = await publint({ pack: { tarball: tarball.buffer }, strict: true });
+  for (const message of messages) problems.push(`${manifest.name}: ${formatMessage(message, pkg) ?? message.code}`);
+  if (manifest.exports !== undefined) await checkTypes(tarball, manifest.name);
   checkMaps(packed, folder, manifest.name);
   process.stdout.write(`${manifest.name}: checked\n`);
 }
@@ -44,12 +46,12 @@ function pack(folder: string): Packed {
   return JSON.parse(printed) as Packed;
 }
 
-function checkTypes({ filename }: Packed, name: string): void {
-  try {
-    execFileSync('attw', [filename, '--profile', 'esm-only', '--format', 'ascii'], { encoding: 'utf8', stdio: 'pipe' });
-  } catch (error) {
-    const { stdout = '', stderr = '' } = error as { stdout?: string; stderr?: string };
-    problems.push(`${name}: ${stdout}${stderr}`);
+async function checkTypes(tarball: Uint8Array, name: string): Promise<void> {
+  const result = await checkPackage(createPackageFromTarballData(tarball));
+  for (const problem of result.types === false ? [] : result.problems) {
+    // Our packages are only ES modules, and only for resolvers that read `exports`.
+    const isUnsupported = 'resolutionKind' in problem && ['node10', 'node16-cjs'].includes(problem.resolutionKind);
+    if (!isUnsupported) problems.push(`${name}: ${JSON.stringify(problem)}`);
   }
 }
 
