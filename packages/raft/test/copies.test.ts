@@ -1,5 +1,4 @@
 // Copied disks, rollbacks, and groups that meet after a disaster, on simulated hosts. The operator follows the advice.
-import { isLong } from '@grp/testkit/long';
 import { describe, expect, test, vi } from 'vitest';
 import { RaftClient } from '../src/index.ts';
 import { Platform, type GroupHost, type Image } from './support/group-hosts.ts';
@@ -206,7 +205,7 @@ test('labels are compared on the connections of servers and of clients', async (
   expect(platform.host('n1').commands.filter((command) => command.startsWith('from'))).toEqual(['from production']);
 });
 
-describe.runIf(isLong)('when two groups meet', () => {
+describe('when two groups meet', () => {
   test('one server with data beats three without', async () => {
     const operator = await lone();
     operator.isWriting = false;
@@ -365,7 +364,7 @@ describe.runIf(isLong)('when two groups meet', () => {
   });
 });
 
-describe.runIf(isLong)('a group that was replaced', () => {
+describe('a group that was replaced', () => {
   const readyOf = ({ platform }: Operator) => platform.running.filter((name) => platform.host(name).isReady());
 
   /** n1 is recovered and takes writes. Then these servers of the old group meet it, and all nodes stop. */
