@@ -118,9 +118,9 @@ async function runTests(root: string, files: readonly string[], limit: number): 
   process.env['GRP_LONG'] = '1'; // with all seeds
   const project = ['unit', 'slow-unit', 'long-unit', 'e2e'];
   const vitest = await createVitest({ root, project, reporters: [{}], ...run });
-  // A thread refuses the flags for the size of the heap.
+  // A thread refuses V8's flags, which only save time.
   for (const { config } of vitest.projects) {
-    config.execArgv = config.execArgv.filter((flag) => !flag.includes('-space-size'));
+    config.execArgv = config.execArgv.filter((flag) => /^--(?:conditions|disable-warning)=/.test(flag));
   }
   const { testModules, unhandledErrors } = await vitest.start([...files]);
   await vitest.close();

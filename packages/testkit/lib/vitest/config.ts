@@ -34,8 +34,11 @@ const unit = {
     '--initial-old-space-size=768',
     // By default, V8 collects the whole heap after every 64 MiB of buffers, which a few simulated disks allocate.
     '--external-memory-accounted-in-global-limit',
-    '--no-flush-bytecode',
     '--no-memory-reducer',
+    // Many files share a process, and most tests are short. So keep compiled code, and optimize only what is really hot.
+    '--no-flush-bytecode',
+    '--invocation-count-for-maglev=1500',
+    '--invocation-count-for-turbofan=30000',
   ],
   testTimeout: 180_000, // Simulations take five times as long on a busy machine.
   expect: { poll: { timeout: 60_000, interval: 20 } },
