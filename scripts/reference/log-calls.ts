@@ -45,9 +45,12 @@ const computed: Readonly<Record<string, readonly string[]>> = {
   'logger.ts sim.conformance': [],
 };
 
+/** Matches each file in which `inCalls` or `inObjects` can find something. Parsing the others would take seconds. */
+const mayLog = new RegExp(`(?:${[...loggers.keys()].join('|')}|#warn)(?:\\?\\.)?[(<]|event: '|': '(?:warn|error)'`);
+
 /** The levels of each event that is logged as a warning or an error, sorted by name. */
 export function loggedEvents(): ReadonlyMap<string, readonly string[]> {
-  const logged = parsed(/./).flatMap(({ path, tree }) =>
+  const logged = parsed(mayLog).flatMap(({ path, tree }) =>
     [...inCalls(tree), ...inObjects(tree)].flatMap(([name, level]) =>
       (computed[`${basename(path)} ${name}`] ?? withClientPrefixes(name)).map((event): Logged => [event, level]),
     ),

@@ -97,7 +97,7 @@ test.skipIf(!hasPromtool)('the alerts for jobs, that of the tutorial, and that f
     ],
   };
   const tests = join(dir, 'tests.yml');
-  await writeFile(tests, stringify({ rule_files: [file], tests: [plan] }));
+  await writeFile(tests, stringify({ rule_files: [file], evaluation_interval: '10m', tests: [plan] }));
   expect((await run('promtool', ['test', 'rules', tests])).stdout).toContain('SUCCESS');
 });
 
@@ -121,6 +121,6 @@ test.skipIf(!hasPromtool)('the alert for an old backup follows the node that kno
     })),
     promql_expr_test: [firing('27h', 0), firing('49h', 0), firing('51h', 1)],
   };
-  await writeFile(tests, stringify({ rule_files: [file], tests: [plan] }));
+  await writeFile(tests, stringify({ rule_files: [file], evaluation_interval: '10m', tests: [plan] }));
   expect((await run('promtool', ['test', 'rules', tests])).stdout).toContain('SUCCESS');
 });

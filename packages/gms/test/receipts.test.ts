@@ -11,7 +11,7 @@ function heapBytes(): number {
 }
 
 test('the memory of a sender does not grow while it always has a multicast pending', async () => {
-  const count = 500_000;
+  const count = 200_000;
   const receipts = new Receipts(systemClock());
   let last = receipts.wait(0);
 

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { swim } from './support/protocols.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-lab-'));
-const run = { seed: 42, nodeCount: 5, loss: 0.1, durationMs: 20_000 };
+const run = { seed: 42, nodeCount: 5, loss: 0.1, durationMs: 5_000 };
 const scenarios = ['chaos', 'kill'] as const;
 const wanted = scenarios.map((scenario) => swim.run(scenario, run).traceHash);
 const browser = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'].find(

@@ -17,6 +17,8 @@ test.each([
 });
 
 const options = { nodeCount: 4, durationMs: 1_500 };
+/** Clients cause most of the work, and one is enough for every kind of fault. */
+const oneClient = { ...options, clientCount: 1 };
 
 test.each([
   ...chaosKinds.map((kind) => ['swim', kind, (seed: number) => chaosRun({ ...options, seed, kinds: [kind] })] as const),
@@ -24,10 +26,10 @@ test.each([
     (kind) => ['gms', kind, (seed: number) => gmsChaosRun({ ...options, seed, kinds: [kind] })] as const,
   ),
   ...raftChaosKinds.map(
-    (kind) => ['raft', kind, (seed: number) => raftChaosRun({ ...options, seed, kinds: [kind] })] as const,
+    (kind) => ['raft', kind, (seed: number) => raftChaosRun({ ...oneClient, seed, kinds: [kind] })] as const,
   ),
   ...dfsChaosKinds.map(
-    (kind) => ['dfs', kind, (seed: number) => dfsChaosRun({ ...options, seed, kinds: [kind] })] as const,
+    (kind) => ['dfs', kind, (seed: number) => dfsChaosRun({ ...oneClient, settles: false, seed, kinds: [kind] })] as const,
   ),
 ])('%s reports a fault if the only kind is %s', (_protocol, _kind, run) => {
   // In a short run, chance may leave out the fault.

@@ -21,13 +21,14 @@ describe('a snapshot', () => {
   test.each([0, 1, 262_143, 262_144, 262_145, 700_000])('of %i bytes is read as it was written', async (length) => {
     const log = await openLog({ disk: memoryDisk(new Map()), clock });
     const writer = log.snapshots.create({ index: 7, term: 2, metadata: bytes('a, b, c') });
-    for (let from = 0; from < length; from += 99_999) await writer.write(content(length).subarray(from, from + 99_999));
+    const written = content(length);
+    for (let from = 0; from < length; from += 99_999) await writer.write(written.subarray(from, from + 99_999));
     expect(writer.sizeBytes).toBe(length);
     await writer.commit();
     expect(log.snapshots.latest).toMatchObject({ index: 7, term: 2, sizeBytes: length });
     const reader = await log.snapshots.open();
     expect(text(reader.info.metadata)).toBe('a, b, c');
-    expect(await all(reader, 100_000)).toEqual(content(length));
+    expect(Buffer.compare(await all(reader, 100_000), written)).toBe(0);
     expect((await reader.read(length, 100)).length).toBe(0);
     reader.close();
     await log.close();

@@ -2,8 +2,10 @@ import { createRequire, registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import type { Config } from '@oclif/core';
 import { vi } from 'vitest';
+import type * as Commands from '../../src/commands.ts';
 import type * as Exit from '../../src/frame/exit.ts';
 import type * as Main from '../../src/main.ts';
+import type * as SourceOptions from '../../src/source-options.ts';
 
 // oclif imports the commands itself, past the test runner: it must find the sources of our packages too, and all of the
 // command line must be of one instance.
@@ -13,6 +15,8 @@ registerHooks({
 });
 const native = createRequire(import.meta.url);
 const { runCli, sourceOptions } = native('../../src/main.ts') as typeof Main;
+const { COMMANDS } = native('../../src/commands.ts') as typeof Commands;
+const { isSelfContained } = native('../../src/source-options.ts') as typeof SourceOptions;
 
 export interface Outcome {
   readonly code: number;
@@ -54,9 +58,11 @@ class Printed implements Outcome {
 export async function grp(...argv: readonly string[]): Promise<Outcome> {
   const out = capture(process.stdout);
   const err = capture(process.stderr);
+  // oclif takes 20 ms to read all commands. As in the built command, give it only one topic if that is enough.
+  const words = argv.filter((word) => word !== '--help');
   let code: number;
   try {
-    code = await runCli(argv, sourceOptions());
+    code = await runCli(argv, isSelfContained(words, COMMANDS) ? sourceOptions(argv) : sourceOptions());
   } finally {
     out.restore();
     err.restore();
