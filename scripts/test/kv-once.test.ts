@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { chaosRun, names, SimulatedKv, violationsOf, Writers } from './support/simulated-kv.ts';
 
 test('under faults that outlast the table of request ids, each write takes effect once', async () => {
-  for (let seed = 1; seed <= (isLong ? 200 : 3); seed++) {
+  for (let seed = 1; seed <= (isLong ? 200 : 1); seed++) {
     const { violations, acknowledged } = await chaosRun(seed);
     expect({ seed, violations }).toEqual({ seed, violations: [] });
     expect(acknowledged).toBeGreaterThan(100);

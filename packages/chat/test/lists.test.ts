@@ -1,6 +1,7 @@
 // The lists of rooms and accounts come from indexes. These tests count their steps at two sizes, and compare their results
 // with a scan of the whole state.
 import type { Address } from '@grp/core';
+import { scaled } from '@grp/testkit/long';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -99,7 +100,7 @@ describe('rooms', () => {
           expect([...state.accountNames.after('')]).toEqual(accountNames.toSorted());
         }
       }),
-      { numRuns: 200 },
+      { numRuns: scaled(200) },
     );
   });
 

@@ -1,3 +1,4 @@
+import { scaled } from '@grp/testkit/long';
 import * as fc from 'fast-check';
 import { FrameReader } from '@grp/core/internal';
 import { expect, test } from 'vitest';
@@ -26,7 +27,7 @@ test('a state that was written and read continues as the one it is a copy of', (
       }
       expect(factsOf(copy)).toEqual(factsOf(script.state));
     }),
-    { numRuns: 200 },
+    { numRuns: scaled(200) },
   );
 });
 

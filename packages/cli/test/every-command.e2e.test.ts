@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { COMMANDS } from '../src/commands.ts';
 import { foreignOutput, installed, type Installed, type InstalledProcess } from './support/installed.ts';
@@ -16,7 +17,8 @@ import { foreignOutput, installed, type Installed, type InstalledProcess } from 
  * lines `---` run at the same time. The first one needs no cluster, and has a directory of its own.
  *
  * Two columns run a line once more. `full` is for commands that print and can be repeated: stdout has room for one byte.
- * `signal: CODE` is the exit code after a SIGINT while a node is silent, or after `until` (default: 0).
+ * `signal: CODE` is the exit code after a SIGINT while a node is silent, or after `until` (default: 0). Commands with
+ * neither `signal` nor `until` print once, through the same code, so only the long run tries `full` on them.
  */
 const script = String.raw`
 grp --help # full
@@ -210,7 +212,7 @@ function parseSteps(paragraph: string) {
       stays: command.endsWith(' &'),
       until: valueOf('until'),
       isRepeated: columns.includes('again'),
-      fillsStdout: columns.includes('full'),
+      fillsStdout: columns.includes('full') && (isLong || columns.some((one) => /^(?:signal|until): /.test(one))),
       signalCode: valueOf('signal'),
     };
   });

@@ -1,3 +1,4 @@
+import { isLong } from '@grp/testkit/long';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { FailoverServers } from '../src/failover-servers.ts';
@@ -67,7 +68,7 @@ test('servers that say that they find no majority count more than servers that s
   await expect(ask(attempt, 2_000)).rejects.toThrow('no-quorum');
 });
 
-test.each([10_000, 60_000, 600_000])('a request is done within 2 s after an outage of %i ms', async (outageMs) => {
+test.each([10_000, 60_000, ...(isLong ? [600_000] : [])])('a request is done within 2 s after an outage of %i ms', async (outageMs) => {
   const { clock, ask } = group(3);
   const attempt: FailoverAttempt<string> = async () =>
     clock.now() < outageMs ? { type: 'setback', outcome: 'unreached', problem: 'cut' } : 'done';

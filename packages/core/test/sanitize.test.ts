@@ -1,4 +1,5 @@
 import { sanitizeText } from '@grp/core';
+import { scaled } from '@grp/testkit/long';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 
@@ -156,7 +157,7 @@ describe('whatever the text', () => {
         expect(safe.length).toBeLessThanOrEqual(lengthMax);
         expect(sanitizeText(safe, { lines, lengthMax })).toBe(safe);
       }),
-      { numRuns: 5_000 },
+      { numRuns: scaled(5_000) },
     );
   });
 

@@ -1,4 +1,5 @@
 // How fast the balancer moves replicas, how many it moves, what it gives way to, and what the status says meanwhile.
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { ImitatedStore } from './imitated-store.ts';
 
@@ -25,8 +26,8 @@ describe('a new server', () => {
 
   test.each([
     { files: 400, bytes: 200_000 },
-    { files: 4_000, bytes: 200_000 },
-    { files: 4_000, bytes: 4_096 },
+    ...(isLong ? [{ files: 4_000, bytes: 200_000 }] : []),
+    { files: isLong ? 4_000 : 1_000, bytes: 4_096 },
     { files: 16, bytes: 67_108_864 },
   ])('is filled at least half as fast as a replaced one, with $files files of $bytes bytes', (size) => {
     const [grown, repaired] = [new ImitatedStore({ servers: 3, ...size }), new ImitatedStore({ servers: 3, ...size })];
@@ -36,7 +37,8 @@ describe('a new server', () => {
   });
 
   test.each([3, 12])('beside %i others gets its share, and no replica moves anywhere else', (servers) => {
-    const store = new ImitatedStore({ servers, files: 3_000 });
+    const files = isLong ? 3_000 : 1_000;
+    const store = new ImitatedStore({ servers, files });
     untilLevel(store);
     store.copies.length = 0;
     const added = store.add();
@@ -44,7 +46,7 @@ describe('a new server', () => {
 
     expect(store.spread()).toBeLessThanOrEqual(0.1);
     expect(store.copies.filter(({ to }) => to.id !== added)).toEqual([]);
-    expect(store.copies.length).toBeLessThanOrEqual((3 * 3_000) / (servers + 1));
+    expect(store.copies.length).toBeLessThanOrEqual((3 * files) / (servers + 1));
   });
 
   test('is filled without delay although the fullest servers may give it nothing, because of their zones', () => {

@@ -1,5 +1,6 @@
 // Blobs share a group if they have the same set of holders, and each of them keeps its own order.
 import { seededRandom } from '@grp/sim/internal';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { BlobTable } from '../src/meta/blob-table.ts';
 import { DfsMeta } from '../src/meta/meta.ts';
@@ -27,7 +28,7 @@ test.each([
   { servers: 16, replicas: 16 },
 ])('$servers servers have one group for each set of $replicas holders, at any size', ({ servers, replicas }) => {
   const [table, sets] = [new BlobTable(), new Set<string>()];
-  for (const size of [2_000, 20_000]) {
+  for (const size of [2_000, scaled(32_000)]) {
     while (table.size < size) {
       const holders = pick(names(servers), replicas);
       sets.add(holders.toSorted().join());

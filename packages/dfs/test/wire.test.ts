@@ -1,3 +1,4 @@
+import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '@grp/sim/internal';
 import { decodeReply, decodeRequest, encodeReply, encodeRequest, messageBytesMax } from '../src/codec.ts';
@@ -286,7 +287,7 @@ describe('bytes from a peer', () => {
   test('cut off or changed anywhere give a message or nothing, never an exception', () => {
     const random = seededRandom('wire');
     for (const sample of samples) {
-      for (let trial = 0; trial < 60; trial++) {
+      for (let trial = 0; trial < scaled(80); trial++) {
         const bytes = sample.slice(0, trial % 2 === 0 ? random.nextU32() % (sample.length + 1) : undefined);
         for (let flips = trial % 5; flips > 0 && bytes.length > 0; flips--) {
           bytes[random.nextU32() % bytes.length] = random.nextU32() & 0xff;

@@ -1,5 +1,6 @@
 import type { Address, NodeId } from '@grp/core';
 import { seededRandom } from '@grp/sim/internal';
+import { scaled } from '@grp/testkit/long';
 import { assert as check, constantFrom, property, uint8Array } from 'fast-check';
 import { expect, test } from 'vitest';
 import { decode, encode, type ControlBody } from '../src/protocol/messages.ts';
@@ -94,7 +95,7 @@ test('any bytes are a message or undefined, never an exception', () => {
     property(uint8Array({ maxLength: 200 }), constantFrom(0x21, 0x22, 0x23, 0x24, 0x25, 0), (bytes, tag) => {
       expect(walk(bytes, tag)).toBeLessThanOrEqual(bytes.length);
     }),
-    { numRuns: 5_000 },
+    { numRuns: scaled(5_000) },
   );
 });
 

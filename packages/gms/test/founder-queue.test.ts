@@ -1,5 +1,6 @@
 // `join` resolves at the founder's first view, in which the nodes that it has counted are still missing.
 import type { GrpError } from '@grp/core';
+import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import type { GroupOptions } from '../src/index.ts';
 import { addressOf, groupWorld, outcome } from './support/world.ts';
@@ -41,7 +42,7 @@ describe('a new group', () => {
     { names: 'abc', count: 3 },
     { names: 'abcde', count: 5 },
   ])('of $names that expects $count delivers in order what each sends after its join', async ({ names, count }) => {
-    for (let seed = 1; seed <= 2; seed++) {
+    for (let seed = 1; seed <= scaled(2); seed++) {
       const { world, errors, heard, join } = cluster(names.split(''), count, { seed });
       world.network.set({ loss: 0.05 });
       const send = async (name: string): Promise<void> => {

@@ -1,3 +1,4 @@
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import type { GroupMessage } from '../src/protocol/messages.ts';
 import { judge, wholeRing } from './support/small.ts';
@@ -5,7 +6,7 @@ import { addressOf, groupWorld, joinAll } from './support/world.ts';
 
 test('a join request that arrives late through another member does not exclude the new member', async () => {
   const excluded: string[] = [];
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= scaled(20); seed++) {
     const w = groupWorld(['a', 'b', 'c'], () => ({ config: { joinRetryMs: 30 } }), seed);
     await joinAll(w);
     w.network.set({ delay: { medianMs: 12, sigma: 0.6 } });

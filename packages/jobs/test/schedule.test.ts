@@ -43,7 +43,7 @@ describe('a schedule', () => {
     ['Pacific/Apia', 2011, 2012], // 30 December 2011 was left out
     ['Asia/Kolkata', 2026, 2027],
   ])('has the times that the clocks of %s show when they change', (timeZone, fromYear, toYear) => {
-    const days = [...changesOf(timeZone, fromYear, toYear), Date.UTC(fromYear, 5, 5)];
+    const days = [...changesOf(timeZone, fromYear, isLong ? toYear : fromYear + 1), Date.UTC(fromYear, 5, 5)];
     for (const day of days) {
       for (const cron of expressions) {
         const [from, to] = [day - dayMs, day + 2 * dayMs] as const;

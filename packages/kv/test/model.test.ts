@@ -1,5 +1,6 @@
 // Random commands on a machine, on one that is restored from its snapshots again and again, and on a model that keeps a whole copy
 // of all keys for each revision.
+import { scaled } from '@grp/testkit/long';
 import { array, assert, boolean, constantFrom, integer, oneof, property, record } from 'fast-check';
 import { expect, test } from 'vitest';
 import { KvMachine } from '../src/kv-machine.ts';
@@ -69,7 +70,7 @@ test('any commands give what a plain model gives, at every revision that is kept
       expect([store.count(all), store.keyCount]).toEqual(Array(2).fill([...store.range(all)].length));
       expect(snapshotBytes(other)).toEqual(snapshotBytes(machine));
     }),
-    { numRuns: 300 },
+    { numRuns: scaled(300) },
   );
 });
 

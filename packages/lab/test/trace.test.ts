@@ -1,4 +1,5 @@
 import { gzipSync } from 'node:zlib';
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { simProtocols } from '../src/index.ts';
 import { labStudies } from '../src/studies/index.ts';
@@ -160,7 +161,7 @@ describe('HTML', () => {
     expect(page).toMatch(/^<title>two &lt;\/script&gt;.*<\/title><script id="trace">\{.*\}<\/script>\$&$/);
   });
 
-  test('50,000 messages and as many deliveries are below 500 KB compressed', () => {
+  test.runIf(isLong)('50,000 messages and as many deliveries are below 500 KB compressed', () => {
     const lanes = ['n1', 'n2', 'n3', 'n4', 'n5'];
     const events: SpaceTimeEvent[] = [];
     let state = 1;

@@ -2,7 +2,7 @@
 import { wake } from '@grp/core';
 import { seededRandom } from '@grp/sim/internal';
 import * as fc from 'fast-check';
-import { isLong } from '@grp/testkit/long';
+import { isLong, scaled } from '@grp/testkit/long';
 import { keptBytes } from '@grp/testkit/garbage';
 import { describe, expect, test } from 'vitest';
 import { address, Pair, type Packet } from './pair.ts';
@@ -21,7 +21,7 @@ describe('noise', () => {
           }
         }
       }),
-      { numRuns: 3_000 },
+      { numRuns: scaled(3_000) },
     );
     pair.wire = [];
     pair.say('a', 'well');

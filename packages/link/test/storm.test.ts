@@ -1,6 +1,7 @@
 // Random faults in whole worlds. Each process receives the messages of each other one in order and once, and losses are reported.
 import type { Address } from '@grp/core';
 import { assertSeeds, chaos, createWorld, runSeeds, type SeedOutcome, type Violation } from '@grp/sim';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { bytesOf, linkNode, port, type LinkNode } from './world.ts';
 
@@ -135,7 +136,7 @@ function happened(nodes: readonly LinkNode[]): Record<string, number> {
   };
 }
 
-const [from, to] = (process.env['LINK_SEEDS'] ?? '1-30').split('-').map(Number) as [number, number];
+const [from, to] = (process.env['LINK_SEEDS'] ?? `1-${scaled(64)}`).split('-').map(Number) as [number, number];
 
 test('each process receives messages in order and once, through loss, crashes and partitions', async () => {
   const report = await runSeeds({

@@ -1,4 +1,5 @@
 // Packing, windows and reassembly for any messages, at any packet number.
+import { scaled } from '@grp/testkit/long';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ChunkPool } from '../src/packer.ts';
@@ -221,7 +222,7 @@ test('frames that do not fill their packet exactly are refused, whatever the byt
       fc.pre(isSound || !fills);
       expect(isSound).toBe(fills);
     }),
-    { numRuns: 2_000 },
+    { numRuns: scaled(2_000) },
   );
 });
 

@@ -1,4 +1,5 @@
 import { crc32 as zlibCrc32 } from 'node:zlib';
+import { scaled } from '@grp/testkit/long';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { crc32 } from '@grp/core/internal';
@@ -65,7 +66,7 @@ test('any bytes either expand within the limit or are refused', () => {
       const held = typeof output === 'string' ? 0 : output.buffer.byteLength;
       expect(held).toBeLessThanOrEqual(bytesMax);
     }),
-    { numRuns: 1_000 },
+    { numRuns: scaled(1_000) },
   );
 });
 

@@ -1,4 +1,5 @@
 import type { Address } from '@grp/core';
+import { scaled } from '@grp/testkit/long';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { datagramOverheadBytes, compoundOverheadBytes, crcOverheadBytes, partOverheadBytes } from '../src/datagram.ts';
@@ -49,7 +50,7 @@ test('every message comes back, however the datagram is wrapped', () => {
         expect(compress || datagram.length === sizeOf(parts, wrapping, crc)).toBe(true);
       },
     ),
-    { numRuns: 300 },
+    { numRuns: scaled(300) },
   );
 });
 
@@ -71,7 +72,7 @@ test('every message comes back from a stream, in pieces of any size', () => {
         expect(readInPieces(stream, wrapping, [...pieces, 1 + stream.length])).toEqual(sent);
       },
     ),
-    { numRuns: 200 },
+    { numRuns: scaled(200) },
   );
 });
 
@@ -93,7 +94,7 @@ test('every message of Serf comes back', () => {
     fc.property(serfMessage, (sent) => {
       expect(decodeSerf(encodeSerf(sent))).toEqual(sent);
     }),
-    { numRuns: 500 },
+    { numRuns: scaled(500) },
   );
 });
 

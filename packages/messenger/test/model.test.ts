@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { runClub } from './support/club.ts';
 import { openRoom, screen } from './support/world.ts';
 
-test.each(Array.from({ length: isLong ? 60 : 2 }, (_, index) => index + 1))(
+test.each(Array.from({ length: isLong ? 60 : 1 }, (_, index) => index + 1))(
   'members, roles, settings and readers are those of the model, seed %i',
   async (seed) => expect(await runClub(seed, 8)).toBeGreaterThan(0),
 );

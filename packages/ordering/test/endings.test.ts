@@ -1,6 +1,7 @@
 // A member ends in each way, at each step of a join and of a view change. The program then sets a view without it.
 import { fromUtf8, utf8 } from '@grp/core/internal';
 import { endings, stepMs, type Ending } from '@grp/testkit/endings';
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import type { Ordering } from '../src/index.ts';
 import { kinds, linkedGroup, type Kind } from './support/world.ts';
@@ -72,8 +73,10 @@ async function play(kind: Kind, { way, phase, size, who, step }: Ending) {
   return { records, ender, staying, unsettled, isSettled: await ended, hasView: hasView(staying) };
 }
 
+const rows = endings(lastStep).filter((_, index) => isLong || index % 4 === 0);
+
 describe.each(kinds)('with %s', (_, kind) => {
-  test.each(endings(lastStep))('$way of member $who of $size at step $step of a $phase harms no other', async (row) => {
+  test.each(rows)('$way of member $who of $size at step $step of a $phase harms no other', async (row) => {
     const { records, ender, staying, unsettled, isSettled, hasView } = await play(kind, row);
     expect([hasView, unsettled, isSettled || row.way !== 'leave']).toEqual([true, [], true]);
 

@@ -1,3 +1,4 @@
+import { scaled } from '@grp/testkit/long';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeMessage, encodeMessage, type Message } from '../src/messages.ts';
@@ -145,7 +146,7 @@ test('any bytes give a message or a reason', () => {
       const again = decoded.type === 'malformed' ? decoded : decodeMessage(encodeMessage(decoded));
       expect(again).toEqual(decoded);
     }),
-    { numRuns: 5_000 },
+    { numRuns: scaled(5_000) },
   );
 });
 
@@ -156,7 +157,7 @@ test('one changed byte gives a message or a reason', () => {
       bytes[at % bytes.length] = value;
       expect(() => decodeMessage(bytes)).not.toThrow();
     }),
-    { numRuns: 2_000 },
+    { numRuns: scaled(2_000) },
   );
 });
 

@@ -481,7 +481,7 @@ test('a half restored state is restored again, although it cannot tell its index
   expect([world.node('a').fault, of('a').restores]).toEqual([undefined, 1]);
 });
 
-test.each(isLong ? [1, 2, 3, 4, 5, 6] : [1, 2])(
+test.each(isLong ? [1, 2, 3, 4, 5, 6] : [1])(
   'histories are linearizable when servers lose power, without and with an fsync of the database (seed %i)',
   async (seed) => {
     const { violations, counts } = await powerFailures(seed, isLong ? 40 : 6);

@@ -2,6 +2,7 @@
 import { Keyring } from '@grp/core';
 import { createWorld } from '@grp/sim';
 import { openLog } from '@grp/storage';
+import { isLong } from '@grp/testkit/long';
 import { nodeAead, sealStreams } from '@grp/transport-udp';
 import { expect, test } from 'vitest';
 import { createRaft, RaftClient, RaftNetwork } from '../src/index.ts';
@@ -11,7 +12,7 @@ const names = ['a', 'b', 'c'];
 const [oldKey, newKey] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
 
 // With this delay, dialing again after a reset would take longer than the election timeout.
-test.each([1, 2, 3])('a rotation changes no role and fails no command (seed %i)', async (seed) => {
+test.each(isLong ? [1, 2, 3] : [1])('a rotation changes no role and fails no command (seed %i)', async (seed) => {
   const world = createWorld({ seed, nodes: [...names, 'client'], start: () => ({}), network: { delay: 30 } });
   const addresses = Object.fromEntries(names.map((name) => [name, world.address(name, port)]));
   const keyrings: Keyring[] = [];

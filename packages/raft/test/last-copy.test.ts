@@ -1,6 +1,6 @@
 // Several servers with corrupt logs at once. The group heals while each committed entry has a good copy, or it stops.
 import { inspectLog } from '@grp/storage';
-import { scaled } from '@grp/testkit/long';
+import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { encodeMapCommand } from '../src/index.ts';
 import { decodeHardState, encodeHardState } from '../src/server/hard-state.ts';
@@ -155,7 +155,7 @@ describe('a group heals', () => {
 
 test('under random corruption of any servers, a group heals or rightly stops', async () => {
   const outcomes = new Set<string>();
-  for (let seed = 1; seed <= scaled(24); seed++) outcomes.add(await corruptionRun(seed));
+  for (let seed = 1; seed <= (isLong ? 24 : 6); seed++) outcomes.add(await corruptionRun(seed));
   expect([...outcomes]).toEqual(expect.arrayContaining(['healed', 'lost']));
 });
 

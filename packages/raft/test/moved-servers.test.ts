@@ -3,6 +3,7 @@
 import type { Cancel } from '@grp/core';
 import { createWorld, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
 
@@ -151,7 +152,7 @@ async function longestPauseMs(seed: number, kind: 'process' | 'host'): Promise<n
 test.each(['process', 'host'] as const)(
   'nobody waits for an address that is gone: writes pause for less than 2 s (crash of the %s)',
   async (kind) => {
-    for (let seed = 1; seed <= 3; seed++) expect(await longestPauseMs(seed, kind), `seed ${seed}`).toBeLessThan(2_000);
+    for (let seed = 1; seed <= scaled(3); seed++) expect(await longestPauseMs(seed, kind), `seed ${seed}`).toBeLessThan(2_000);
   },
 );
 

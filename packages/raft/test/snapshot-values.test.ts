@@ -4,6 +4,7 @@ import { deepStrictEqual } from 'node:assert';
 import { runInNewContext } from 'node:vm';
 import { jsonCodec } from '@grp/core';
 import { digestOf } from '@grp/core/internal';
+import { scaled } from '@grp/testkit/long';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { versionEntry } from '../src/managed/level/rules.ts';
@@ -153,7 +154,7 @@ describe.each([
       deepStrictEqual(result, { back, level: Math.max(least, level) });
       expect(digestOf(result.back, true)).toBe(digestOf(given, true));
     });
-    await fc.assert(property, { seed: 6, numRuns: 500 });
+    await fc.assert(property, { seed: 6, numRuns: scaled(500) });
     expect(outcomes.size).toBe(4);
   });
 

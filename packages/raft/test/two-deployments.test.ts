@@ -1,6 +1,6 @@
 // `npm run soak -- seeds two-deployments` plays many more seeds.
 import { assertSeeds, runSeeds } from '@grp/sim';
-import { scaled } from '@grp/testkit/long';
+import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { Platform } from './support/group-hosts.ts';
 import { deeds, foundSite, playDeployments } from './support/two-deployments.ts';
@@ -11,7 +11,7 @@ test('two deployments with the same names lose nothing and stay apart, whatever 
 });
 
 test('a recovered deployment serves again after it has had a disk of the other', async () => {
-  for (const seed of [1, 2]) {
+  for (const seed of isLong ? [1, 2] : [1]) {
     const platform = new Platform(seed);
     const [staging, production] = [await foundSite(platform, 'staging'), await foundSite(platform, 'production')];
     for (const deed of ['recover', 'exchanged disks'] as const) {

@@ -1,3 +1,4 @@
+import { scaled } from '@grp/testkit/long';
 import { assert, nat, property, uint8Array } from 'fast-check';
 import { expect, test } from 'vitest';
 import { FrameReader, joined } from '@grp/core/internal';
@@ -105,7 +106,7 @@ test('whatever the bytes are, nothing throws', () => {
       attempt(bytes);
       attempt(new Uint8Array([kind, ...bytes]));
     }),
-    { numRuns: 2_000 },
+    { numRuns: scaled(2_000) },
   );
   expect(decoded).toBeLessThan(400);
 });

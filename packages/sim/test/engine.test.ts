@@ -1,4 +1,5 @@
 import { below } from '@grp/core/internal';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { EventQueue } from '../src/engine.ts';
 import { digest32, Trace } from '../src/trace.ts';
@@ -7,7 +8,7 @@ import { seededRandom } from '../src/random.ts';
 
 test('the queue gives tasks by time, and at one time in the order of scheduling', () => {
   const random = seededRandom(1);
-  for (let round = 0; round < 50; round++) {
+  for (let round = 0; round < scaled(50); round++) {
     const queue = new EventQueue();
     const expected: [at: number, order: number][] = [];
     const got: [at: number, order: number][] = [];

@@ -1,6 +1,7 @@
 // A write and its sync as one request: what a disk leaves when it fails in the middle, and what is tried again.
 import { GrpError, type Disk, type Random } from '@grp/core';
 import { below, chance } from '@grp/core/internal';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { RandomRuns } from './random-runs.ts';
 import { bytes, durable, entries, eventsOf, oneHost, open, readAll, text } from './world.ts';
@@ -37,7 +38,7 @@ function halfWay(disk: Disk, random: Random, isDue: () => boolean): Disk {
 
 test('random runs on a disk that writes a part and then refuses or fails lose nothing silently', async () => {
   const failures: string[] = [];
-  for (let seed = 1; seed <= 10 && failures.length === 0; seed++) {
+  for (let seed = 1; seed <= scaled(10) && failures.length === 0; seed++) {
     const runs: RandomRuns = new RandomRuns(seed, {
       wrap: (disk, random) => halfWay(disk, random, () => runs.isWorking),
     });

@@ -1,6 +1,7 @@
 import type { Address, Clock, Transport } from '@grp/core';
 import type { Host } from '@grp/sim';
 import { seededRandom } from '@grp/sim/internal';
+import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { createSwim, type Swim, type SwimPorts } from '../src/index.ts';
 import { MemberList } from '../src/membership/members.ts';
@@ -246,7 +247,7 @@ test.each([
   ['20 members', { count: 20 }],
   ['3 members with a key', { count: 3, key: new Uint8Array(32).fill(7) }],
 ])('%s: one that restarts at once without seeds is told about the others', (_, options) => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= scaled(10); seed++) {
     const cluster = new Cluster({ ...options, seed, config: { pushPullIntervalMs: 0 } }).form();
     const { world } = cluster;
     world.crash('n1');

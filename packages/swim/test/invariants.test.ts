@@ -1,12 +1,13 @@
 import { below, chance } from '@grp/core/internal';
 import { seededRandom } from '@grp/sim/internal';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { SwimMachine } from '../src/protocol.ts';
 import { machineOptions, RandomInputs } from './support/random-inputs.ts';
 
 test('no sequence of contradictory inputs, delays and pauses breaks an invariant of the machine', () => {
   const events = new Set<string>();
-  for (let seed = 1; seed <= 25; seed++) {
+  for (let seed = 1; seed <= scaled(25); seed++) {
     const random = seededRandom(seed).fork('inputs');
     const inputs = new RandomInputs(random);
     const machine = new SwimMachine(machineOptions(seed));

@@ -8,6 +8,7 @@ import {
   type NodeState,
   type StreamMessage,
 } from '@grp/memberlist-wire';
+import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { encodeAckPayload } from '../src/detection/ack-payload.ts';
 import { accuse, addressOf, alive, node, ownDigest, pushPull, sentIn, Solo, type SoloOptions } from './support/solo.ts';
@@ -446,7 +447,7 @@ describe('healing', () => {
 test('in a large cluster one that is down hears from about as many as a living one, not from everybody', () => {
   let down = 0;
   let living = 0;
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= scaled(20); seed++) {
     const solo = new Solo({ seed, config: { gossipFanout: 3, healIntervalMs: 60_000, probeIntervalMs: 60_000 } });
     const many = Array.from({ length: 60 }, (_, index) =>
       node(`m${index}`, { address: `10.1.0.${index}:7946` as Address }),

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { isLong } from '@grp/testkit/long';
+import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { readPattern } from '../src/serf/filters.ts';
 
@@ -107,7 +107,7 @@ describe('a tag pattern is read as Go reads it', () => {
       fc.property(expression, fc.string({ maxLength: 20 }), (pattern, text) => {
         expect([undefined, true, false]).toContain(matches(pattern, text));
       }),
-      { numRuns: 3_000 },
+      { numRuns: scaled(3_000) },
     );
   });
 
@@ -128,7 +128,7 @@ describe('a tag pattern is read as Go reads it', () => {
         fc.pre(readPattern(expression) !== undefined); // too large, or a repetition of a repetition
         expect(matches(expression, text)).toBe(new RegExp(expression, 'u').test(text));
       }),
-      { numRuns: 2_000 },
+      { numRuns: scaled(2_000) },
     );
   });
 });

@@ -4,9 +4,9 @@
  */
 export const isLong: boolean = process.env['GRP_LONG'] !== undefined;
 
-/** Scales a number of seeds or rounds. Returns `count` in the long run, and a quarter of it otherwise. */
+/** Scales a number of seeds or rounds. Returns `count` in the long run, and an eighth of it otherwise. */
 export function scaled(count: number): number {
-  return isLong ? count : Math.ceil(count / 4);
+  return isLong ? count : Math.ceil(count / 8);
 }
 
 /**

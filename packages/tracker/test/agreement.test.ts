@@ -1,6 +1,7 @@
 import type { NodeId, Random } from '@grp/core';
 import { chance, fraction, pick, sample } from '@grp/core/internal';
 import { seededRandom } from '@grp/sim/internal';
+import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import {
   AgreementMachine,
@@ -198,10 +199,10 @@ function storm(seed: number): { readonly decisions: number; readonly rounds: num
   return { decisions: byBase.size, rounds: room.sent };
 }
 
-test('100 seeds of loss, doubling, crashes and wrong suspicions: never two successors of one view, and an end', () => {
+test('many seeds of loss, doubling, crashes and wrong suspicions: never two successors of one view, and an end', () => {
   let decisions = 0;
-  for (let seed = 0; seed < 100; seed++) decisions += storm(seed).decisions;
-  expect(decisions).toBeGreaterThan(100);
+  for (let seed = 0; seed < scaled(100); seed++) decisions += storm(seed).decisions;
+  expect(decisions).toBeGreaterThan(scaled(100));
 });
 
 test('bytes that are no message are none', () => {

@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 import type { Clock } from '@grp/core';
 import { sleep } from '@grp/core/internal';
 import { createWorld } from '@grp/sim';
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import type { BlobWriter } from '../../src/nodejs/store/blob-writer.ts';
@@ -178,7 +179,7 @@ describe('a put of a stream', () => {
     'of %i bytes goes to other servers if the first ones are full',
     async (bytes) => {
       const content = contentOf(newBlobId(), bytes);
-      for (const seed of [1, 2, 3]) {
+      for (const seed of isLong || bytes < frameBytes ? [1, 2, 3] : [1]) {
         const story = async ({ client, stores }: Scene): Promise<void> => {
           for (const full of stores.slice(2)) leaveRoom(full, 50_000);
           const { replicas } = await client.put('a', streamOf(content), { replicas: 3, bytesHint: bytes });

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { systemClock, type Streams } from '@grp/core';
 import { sleep, Arrival } from '@grp/core/internal';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { encodeFrameHeader, encodeHello, kinds, protocolVersion } from '../../src/nodejs/net/frames.ts';
 import { frameProgress, graceOf } from '../../src/nodejs/net/progress.ts';
@@ -164,7 +165,7 @@ test.each([
 );
 
 // `npm run soak -- seeds dfs-slow` runs many seeds. With 11, the leader's incoming line is full of replicas.
-test.each([3, 5, 11])('puts and gets at a steady rate pass one slow server (seed %i)', async (seed) => {
+test.each(isLong ? [3, 5, 11] : [11])('puts and gets at a steady rate pass one slow server (seed %i)', async (seed) => {
   expect((await slowServerRun(seed)).violations).toEqual([]);
 });
 
