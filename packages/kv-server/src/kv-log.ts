@@ -19,8 +19,6 @@ interface KvLogOptions {
   readonly clock: Clock;
   /** The node's member list. Undefined if it does not run SWIM. */
   readonly membership: Membership | undefined;
-  /** Whether the store has the format level of the skip command, and has it from a snapshot. */
-  readonly hasSkipSnapshot: () => boolean;
 }
 
 /**
@@ -128,11 +126,11 @@ export class KvLog implements ReplicatedLog {
 
   /**
    * A server of 0.10.0 ignores the entry that raises the level of its store, and takes that level only from a snapshot.
-   * After the entry alone, it would ignore the skip command, and count other revisions than this server.
+   * After the entry alone, it would ignore the skip command, and count other revisions than this server. This
+   * server's own level does not show whether the learners have such a snapshot, so each call writes a new one.
    */
-  async allowSkips(signal: AbortSignal): Promise<boolean> {
-    const { group, hasSkipSnapshot } = this.#options;
-    return hasSkipSnapshot() || group.server.raiseBySnapshot(skipLevel, signal);
+  allowSkips(signal: AbortSignal): Promise<boolean> {
+    return this.#options.group.server.raiseBySnapshot(skipLevel, signal);
   }
 
   /** Returns how much the store can grow before it reaches the memory limit of any server. */
@@ -211,7 +209,7 @@ function membersOf({
   group,
   membership,
   clock,
-}: Pick<KvLogOptions, 'group' | 'membership' | 'clock'>): readonly KvMember[] {
+}: KvLogOptions): readonly KvMember[] {
   const servers = group.servers();
   return servers.map(({ node: name, peer, http, leader, voter, answeredAt }) => {
     const member = membership?.members().find((one) => one.name === name);

@@ -80,20 +80,6 @@ class LimitedLog extends KvLog {
   }
 }
 
-/** Lets the group raise the store's format level, and tells whether the store has that level from a snapshot. */
-function levelOf(machine: KvMachine) {
-  // The entry can also be replayed at a start, if the server was stopped before a snapshot had replaced it.
-  let isRaisedByEntry = false;
-  const raise = (level: number): void => {
-    machine.raiseLevel(level);
-    isRaisedByEntry ||= level >= skipLevel;
-  };
-  return {
-    leveled: { level: () => machine.level, raise },
-    hasSkipSnapshot: (): boolean => machine.level >= skipLevel && !isRaisedByEntry,
-  };
-}
-
 /** A leaving node waits this long for its own program's calls, but at most half of the time it has left to stop. */
 const finishMs: Millis = 1_000;
 
@@ -142,8 +128,8 @@ export async function openKvRole(
   // - `clientRole`, `isBesideApi`: clients use this role's port, which listens on the same host as the HTTP API.
   // - `checked`: the digests by which the servers compare their replicas.
   // - `sized`: measures the state, so that the leader can keep it within the memory of the smallest server.
-  // - `leveled`: the state's format level, which rises when a sole voter first needs the skip command.
-  const { leveled, hasSkipSnapshot } = levelOf(machine);
+  // - `leveled`: the state's format level, which rises when a sole voter skips the revisions of dropped writes.
+  // - `admit`: commands that a learner forwards must wait for that skip too.
   const limits = new AgreedLimits(
     context,
     { machine, table: kvConfig, group: kvGroup, given, wasGivenBefore: true },
@@ -153,13 +139,14 @@ export async function openKvRole(
       isBesideApi: true,
       checked: checkedStore(machine),
       sized: machine.sized,
-      leveled,
+      leveled: { level: () => machine.level, raise: (level) => machine.raiseLevel(level) },
+      admit: (command) => service.admitForwarded(command),
     },
   );
   const { group } = limits;
 
-  const log = new LimitedLog({ group, clock, membership: context.membership, hasSkipSnapshot }, limits);
-  const service = new KvService({
+  const log = new LimitedLog({ group, clock, membership: context.membership }, limits);
+  const service: KvService = new KvService({
     machine,
     log,
     config,

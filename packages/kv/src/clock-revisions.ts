@@ -14,6 +14,7 @@
 import type { Clock, Millis } from '@grp/core';
 import { sleep, checkValue, is, decodeShape, encodeShape, message, uint } from '@grp/core/internal';
 import type { ReplicatedLog } from './backend.ts';
+import { isRenewal } from './codec.ts';
 import type { Store } from './store.ts';
 import { varintTag } from './tags.ts';
 
@@ -140,10 +141,10 @@ export class DroppedRevisions {
     this.#store = store;
   }
 
-  /** The reason why writes must wait, or undefined if they can proceed. */
-  get obstacle(): string | undefined {
-    const isDue = !this.#isOver && this.#log.hasDroppedWrites?.() === true;
-    return isDue ? 'this server skips the revisions of writes that it has dropped' : undefined;
+  /** The reason why a command must wait, if it must. A renewal takes no revision, and its lease could expire meanwhile. */
+  obstacleTo(command: Uint8Array): string | undefined {
+    const mustWait = !this.#isOver && this.#log.hasDroppedWrites?.() === true && !isRenewal(command);
+    return mustWait ? 'this server skips the revisions of writes that it has dropped' : undefined;
   }
 
   async run(clock: Clock, signal: AbortSignal): Promise<void> {
@@ -156,7 +157,7 @@ export class DroppedRevisions {
 
   /** Skips the revisions if that is necessary and possible. Resolves with true, or throws so that `run` retries. */
   async #skip(signal: AbortSignal): Promise<boolean> {
-    if (this.obstacle === undefined) return true;
+    if (this.#log.hasDroppedWrites?.() !== true) return true;
     await this.#log.readBarrier({ signal });
     const revision = this.#store().revision + droppedRevisionsMax;
     if (revision < clockRevisionMin) await this.#log.propose(encodeShape(ClockCommand, { revision }), { signal });

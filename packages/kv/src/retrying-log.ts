@@ -13,7 +13,7 @@ interface RetryingLogOptions {
   /** Ends the retries. */
   readonly closed: AbortSignal;
   /** Returns the reason why writes must wait for now, if there is one. */
-  readonly writeObstacle: () => string | undefined;
+  readonly writeObstacle: (command: Uint8Array) => string | undefined;
 }
 
 export class RetryingLog {
@@ -67,7 +67,7 @@ export class RetryingLog {
     const attempts = this.#writes.begin(command, { hasCallersId, position });
     const propose = (leftMs: Millis): Promise<Uint8Array> => {
       // This error is transient, so the write is retried.
-      const problem = this.#options.writeObstacle();
+      const problem = this.#options.writeObstacle(command);
       if (problem !== undefined) throw new GrpError({ code: 'KV_UNAVAILABLE', kind: 'no-quorum', message: problem });
       return attempts.propose({ ...options, timeoutMs: leftMs });
     };

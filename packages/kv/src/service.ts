@@ -113,6 +113,7 @@ export class KvService implements KvBackend {
   readonly #leaseReleaser: LeaseReleaser;
   readonly #watchers: Watchers;
   readonly #batcher: Batcher;
+  readonly #droppedRevisions: DroppedRevisions;
   readonly #closing = sharedAbortController();
 
   constructor(options: KvServiceOptions) {
@@ -128,8 +129,9 @@ export class KvService implements KvBackend {
     // Writes wait while the store's revision still has to jump ahead (clock-revisions.ts).
     const storeOf = (): Store => this.store;
     const clockStart = clockRevisions === true ? new ClockStart(log, storeOf) : undefined;
-    const droppedRevisions = new DroppedRevisions(log, storeOf);
-    const writeObstacle = (): string | undefined => clockStart?.obstacle ?? droppedRevisions.obstacle;
+    this.#droppedRevisions = new DroppedRevisions(log, storeOf);
+    const writeObstacle = (command: Uint8Array): string | undefined =>
+      clockStart?.obstacle ?? this.#droppedRevisions.obstacleTo(command);
 
     this.#retryingLog = new RetryingLog(log, { clock, config: this.#config, closed, writeObstacle });
     this.#txnGuard = new TxnGuard(machine, (readOptions) => this.barrier(readOptions));
@@ -142,7 +144,7 @@ export class KvService implements KvBackend {
     });
 
     void clockStart?.run(clock, closed);
-    void droppedRevisions.run(clock, closed);
+    void this.#droppedRevisions.run(clock, closed);
     this.#watchers = new Watchers(machine, this.#config.watchersMax, () => {
       const refusal = this.#retryingLog.divergenceError();
       if (refusal !== undefined) throw refusal;
@@ -159,6 +161,12 @@ export class KvService implements KvBackend {
         return log.propose(codec.encodeCommand({ case: 'leaseExpiry', value }), {});
       },
     });
+  }
+
+  /** Checks a command that another server has forwarded. Returns undefined, or rejects so that the server retries. */
+  admitForwarded(command: Uint8Array): Promise<never> | undefined {
+    const problem = this.#droppedRevisions.obstacleTo(command);
+    return problem === undefined ? undefined : Promise.reject(kvError('KV_UNAVAILABLE', { context: { problem } }));
   }
 
   /** The newest revision of this server's replica. */

@@ -1,8 +1,10 @@
 // Revisions, and with them fencing tokens, grow also when a store has lost its newest entries or all of them.
 import type { Clock } from '@grp/core';
 import { createWorld } from '@grp/sim';
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { skipLostRevisions } from '../src/clock-revisions.ts';
+import { encodeCommand } from '../src/codec.ts';
 import { Kv } from '../src/index.ts';
 import { KvMachine } from '../src/kv-machine.ts';
 import { KvService } from '../src/service.ts';
@@ -151,4 +153,28 @@ test('a store that has counted from 1 continues while its servers get the option
   server.group.refusal = undefined;
   await server.put();
   expect(await server.put()).toBeGreaterThan(today * 1_000);
+});
+
+test('until it has skipped, a server refuses forwarded writes, but renews leases', async () => {
+  const [machine, clock, allowed] = [new KvMachine(), new ManualClock(), Promise.withResolvers<boolean>()];
+  skipLostRevisions(machine.state.store, today);
+  const log = {
+    propose: async (command: Uint8Array) => machine.apply(command),
+    readBarrier: async () => {},
+    leading: true,
+    serving: true,
+    hasDroppedWrites: () => true,
+    allowSkips: () => allowed.promise,
+  };
+  const service = new KvService({ machine, log, clock });
+  const write = encodeCommand(put('a', ''));
+  const renewal = encodeCommand({ case: 'leaseKeepAlive', value: { ID: 1n } });
+
+  await expect(service.admitForwarded(write)).rejects.toMatchObject({ code: 'KV_UNAVAILABLE' });
+  expect(service.admitForwarded(renewal)).toBeUndefined();
+
+  allowed.resolve(true);
+  await clock.advance(1);
+  expect(service.admitForwarded(write)).toBeUndefined();
+  service.close();
 });

@@ -60,8 +60,10 @@ test('a sole voter skips the revisions of a torn write, and its learner gets the
 
   await voter.stop({ leave: false });
   await tear(join(folder, 'voter'));
+  // The learner knows nothing of the dropped write, and keeps forwarding this one while the voter starts.
+  const forwarded = learner.kv?.put('a', 'new', { timeoutMs: 60_000 });
   voter = await start('voter');
-  const revision = await put(voter, 'new');
+  const revision = (await forwarded) ?? NaN;
   expect(revision).toBe(last + 1_000_001);
   // Without a snapshot, a server of 0.10.0 would ignore the skip command.
   const after = { revision, level: 7, hasSnapshot: true };
