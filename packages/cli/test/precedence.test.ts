@@ -148,11 +148,11 @@ describe('values that nobody has typed', () => {
     ['GRP_DATADIR', 'GRP_DATA_DIR'],
     ['grp_node', 'GRP_NODE'],
     ['GRP_NODES', undefined],
-    ['GRP_OLD', undefined],
+    ['GRP_LOG', undefined],
     ['GRP_SERVICE_HOST', undefined],
     ['GRP_NODE_PORT', undefined],
   ])('the variable %s is taken for a misspelling of %s', (name, meant) => {
-    const own = ['token-file', 'data-dir', 'node', 'old-handshake'];
+    const own = ['token-file', 'data-dir', 'node', 'log-level'];
     const warnings = misspeltVariables({ [name]: '1' }, own, () => new Set(['nodes']));
     expect(/Did you mean (\w+)/.exec(warnings.join())?.[1]).toBe(meant);
   });

@@ -21,6 +21,7 @@ const accepted = { text: expect.stringMatching(/--port is 2|is not the URL/) };
 
 describe.each([
   ['node:start', wrongPorts, 'tls-ca', /--tls-client-ca.*--tls-trust/],
+  ['node:start', wrongPorts, 'old-handshake', /--key-file/],
   ['kv:lock', ['a', ...wrongNode], 'once', /grp job once/],
   ['kv:get', ['a', '--timeout', 'never'], 'servers', /--node/],
   ['job:ls', ['--timeout', 'never'], 'servers', /--node/],

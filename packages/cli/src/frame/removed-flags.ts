@@ -25,6 +25,11 @@ const removedFlags: readonly RemovedFlag[] = [
     replacedBy: ['tls-client-ca', 'tls-trust'],
     hint: 'Give this file to both --tls-client-ca, which requires client certificates, and --tls-trust, which verifies other nodes. If it is meant only for other commands, pass --tls-ca to those instead.',
   },
+  {
+    flag: 'old-handshake',
+    commands: ['node:start', 'cluster:up'],
+    hint: 'Remove it. A node with --key-file encrypts all its streams with TLS.',
+  },
   { flag: 'once', commands: ['kv:lock'], hint: 'To run a scheduled command on only one host, use "grp job once".' },
   { flag: 'servers', commands: ['kv', 'job'], replacedBy: ['node'], hint: 'Name the nodes with --node.' },
 ];
