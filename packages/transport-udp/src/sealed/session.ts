@@ -40,9 +40,4 @@ export interface SessionEvents {
   failed(why: Refusal | undefined): void;
 }
 
-/** Returns the "mark" with which a dialer begins a connection: `GRPS`, and one byte for the handshake's version. */
-export function markOf(version: number): Buffer {
-  return Buffer.from([...Buffer.from('GRPS'), version]);
-}
-
 export const noBytes: Uint8Array = new Uint8Array(0);

@@ -17,10 +17,10 @@ import { Duplex } from 'node:stream';
 import { connect, createSecureContext, TLSSocket, type SecureContext, type TlsOptions } from 'node:tls';
 import type { ByteStream, Keyring } from '@grp/core';
 import { freeMemory } from '@grp/core/internal';
-import { markOf, noBytes, type Refusal, type Session, type SessionEvents } from './session.ts';
+import { noBytes, type Refusal, type Session, type SessionEvents } from './session.ts';
 
 /** The "mark": five bytes that the dialer sends first, to say that it uses version 2 of the handshake, which is TLS. */
-export const tlsMark = markOf(2);
+export const tlsMark = Buffer.from('GRPS\x02');
 
 /** What differs between TLS with a pre-shared key and with certificates. */
 export interface TlsSessionOptions {
