@@ -68,10 +68,13 @@ test('servers that say that they find no majority count more than servers that s
   await expect(ask(attempt, 2_000)).rejects.toThrow('no-quorum');
 });
 
-test.each([10_000, 60_000, ...(isLong ? [600_000] : [])])('a request is done within 2 s after an outage of %i ms', async (outageMs) => {
-  const { clock, ask } = group(3);
-  const attempt: FailoverAttempt<string> = async () =>
-    clock.now() < outageMs ? { type: 'setback', outcome: 'unreached', problem: 'cut' } : 'done';
-  expect(await ask(attempt, 700_000)).toBe('done');
-  expect(clock.now() - outageMs).toBeLessThan(2_000);
-});
+test.each([10_000, 60_000, ...(isLong ? [600_000] : [])])(
+  'a request is done within 2 s after an outage of %i ms',
+  async (outageMs) => {
+    const { clock, ask } = group(3);
+    const attempt: FailoverAttempt<string> = async () =>
+      clock.now() < outageMs ? { type: 'setback', outcome: 'unreached', problem: 'cut' } : 'done';
+    expect(await ask(attempt, 700_000)).toBe('done');
+    expect(clock.now() - outageMs).toBeLessThan(2_000);
+  },
+);

@@ -57,7 +57,7 @@ describe('the table of blobs', () => {
   test('has what a map would have, after any changes', () => {
     const [table, map] = [new BlobTable(), new Map<string, BlobRecord>()];
     for (let step = 0; step < 20_000; step++) {
-      const [known] = map.keys().drop(below(Math.max(1, map.size)));
+      const known = [...map.keys()][below(Math.max(1, map.size))];
       const blob = known !== undefined && step % 3 > 0 ? known : blobIdFrom(random);
       if (step % 3 === 2 && map.size > 500) {
         table.delete(blob);

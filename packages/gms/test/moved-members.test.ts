@@ -42,6 +42,8 @@ async function longestPauseMs(seed: number, kind: 'process' | 'host'): Promise<n
 test.each(['process', 'host'] as const)(
   'nobody waits for an address that is gone: messages pause for less than 2 s (crash of the %s)',
   async (kind) => {
-    for (let seed = 1; seed <= scaled(3); seed++) expect(await longestPauseMs(seed, kind), `seed ${seed}`).toBeLessThan(2_000);
+    for (let seed = 1; seed <= scaled(3); seed++) {
+      expect(await longestPauseMs(seed, kind), `seed ${seed}`).toBeLessThan(2_000);
+    }
   },
 );

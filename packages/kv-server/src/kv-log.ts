@@ -205,11 +205,7 @@ function pollIntervalMs(isVoter: boolean, serverCount: number): number {
  * Lists the servers of the store, in the order of `group.servers()`. If the node runs SWIM, its membership decides
  * which servers are alive. Otherwise, a server is alive if it has responded recently.
  */
-function membersOf({
-  group,
-  membership,
-  clock,
-}: KvLogOptions): readonly KvMember[] {
+function membersOf({ group, membership, clock }: KvLogOptions): readonly KvMember[] {
   const servers = group.servers();
   return servers.map(({ node: name, peer, http, leader, voter, answeredAt }) => {
     const member = membership?.members().find((one) => one.name === name);

@@ -29,7 +29,8 @@ test.each([
     (kind) => ['raft', kind, (seed: number) => raftChaosRun({ ...oneClient, seed, kinds: [kind] })] as const,
   ),
   ...dfsChaosKinds.map(
-    (kind) => ['dfs', kind, (seed: number) => dfsChaosRun({ ...oneClient, settles: false, seed, kinds: [kind] })] as const,
+    (kind) =>
+      ['dfs', kind, (seed: number) => dfsChaosRun({ ...oneClient, settles: false, seed, kinds: [kind] })] as const,
   ),
 ])('%s reports a fault if the only kind is %s', (_protocol, _kind, run) => {
   // In a short run, chance may leave out the fault.

@@ -5,7 +5,12 @@ import { stallRun } from './support/raft-stalls.ts';
 test.each([3, 5])(
   '%d servers that stand still for up to 300 ms each, leader and all: nobody is elected',
   (nodeCount) => {
-    const { stalls, elections, violations } = stallRun({ seed: 1, nodeCount, durationMs: scaled(240_000), stallMsMax: 300 });
+    const { stalls, elections, violations } = stallRun({
+      seed: 1,
+      nodeCount,
+      durationMs: scaled(240_000),
+      stallMsMax: 300,
+    });
     expect({ elections, violations }).toEqual({ elections: 0, violations: [] });
     expect(stalls).toBeGreaterThan(scaled(200));
   },
