@@ -6,13 +6,14 @@ import { existsSync, mkdtempSync, statfsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { TestProject } from 'vitest/node';
 import { install, packageIn } from '../../packages/cli/test/support/installed.ts';
 
 /**
- * With `TEST_BUILT`, as in `npm test`, installs the built command for the tests to run. Otherwise, they run it from the
- * sources. Returns the teardown function.
+ * With `TEST_BUILT`, the tests run the built command, and otherwise the sources. The built command is packed and
+ * installed first, except for the smoke test, which would take twice as long. Returns the teardown function.
  */
-export async function setup(): Promise<(() => Promise<void>) | undefined> {
+export async function setup(project: TestProject): Promise<(() => Promise<void>) | undefined> {
   // Vitest calls this once for each project, but all projects share the first call's installation.
   if (process.env['TEST_RUN_PID'] === String(process.pid)) return undefined;
   process.env['TEST_RUN_PID'] = String(process.pid);
@@ -22,9 +23,11 @@ export async function setup(): Promise<(() => Promise<void>) | undefined> {
   process.env['TEST_INSTALLED'] = folder;
   const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
   let args = [...sources, join(import.meta.dirname, '../../packages/cli/bin/dev.ts')];
-  if (process.env['TEST_BUILT']) {
+  if (process.env['TEST_BUILT'] && project.name === 'smoke') {
+    args = [join(import.meta.dirname, '../../packages/cli/bin/run.js')];
+  } else if (process.env['TEST_BUILT']) {
     await install(folder);
-    args = [join(packageIn(folder), 'dist/grp.js')];
+    args = [join(packageIn(folder), 'dist/node_modules/@grp/cli/bin/run.js')];
   }
   process.env['TEST_GRP'] = JSON.stringify(args);
   const memory = hasMemoryDisk() ? mkdtempSync('/dev/shm/grp-run-') : run;

@@ -1,7 +1,7 @@
 import { fork, spawn, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
-/** The arguments with which Node.js runs `grp`: the installed one in a run of all tests, and else the sources. */
+/** The arguments with which Node.js runs `grp`, as `scripts/vitest/test-run.ts` has chosen them. */
 export const grpArgs = JSON.parse(process.env['TEST_GRP'] ?? '[]') as readonly string[];
 /** The words that start `grp`. */
 export const grpCommand = [process.execPath, ...grpArgs];

@@ -3,8 +3,8 @@ import { pathToFileURL } from 'node:url';
 import type { runCli as Run, sourceOptions as Options } from '../../src/main.ts';
 
 const isBuilt = Boolean(process.env['TEST_BUILT']);
-const [installed = ''] = JSON.parse(process.env['TEST_GRP'] ?? '[]') as readonly string[];
-const root = new URL('node_modules/@grp/cli/', pathToFileURL(installed));
+const [program = ''] = JSON.parse(process.env['TEST_GRP'] ?? '[]') as readonly string[];
+const root = new URL('..', pathToFileURL(program));
 const main = isBuilt ? new URL('dist/main.js', root).href : '../../src/main.ts';
 const { runCli, sourceOptions } = (await import(main)) as { runCli: typeof Run; sourceOptions: typeof Options };
 
