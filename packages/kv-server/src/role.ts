@@ -140,7 +140,7 @@ export async function openKvRole(
       checked: checkedStore(machine),
       sized: machine.sized,
       leveled: { level: () => machine.level, raise: (level) => machine.raiseLevel(level) },
-      admit: (command) => service.admitForwarded(command),
+      admit: (command) => service.admit(command),
     },
   );
   const { group } = limits;

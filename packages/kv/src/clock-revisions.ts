@@ -141,7 +141,7 @@ export class DroppedRevisions {
     this.#store = store;
   }
 
-  /** The reason why a command must wait, if it must. A renewal takes no revision, and its lease could expire meanwhile. */
+  /** Why a command must wait, if it must. Renewals don't, because they take no revision and keep leases alive. */
   obstacleTo(command: Uint8Array): string | undefined {
     const mustWait = !this.#isOver && this.#log.hasDroppedWrites?.() === true && !isRenewal(command);
     return mustWait ? 'this server skips the revisions of writes that it has dropped' : undefined;

@@ -158,13 +158,14 @@ export class KvService implements KvBackend {
       leaderTerm: () => (log.leaderTerm === undefined ? Number(log.leading) : log.leaderTerm()),
       expire: (ID, renewals) => {
         const value = { ID, renewals: BigInt(renewals) };
-        return log.propose(codec.encodeCommand({ case: 'leaseExpiry', value }), {});
+        const command = codec.encodeCommand({ case: 'leaseExpiry', value });
+        return this.admit(command) ?? log.propose(command, {});
       },
     });
   }
 
-  /** Checks a command that another server has forwarded. Returns undefined, or rejects so that the server retries. */
-  admitForwarded(command: Uint8Array): Promise<never> | undefined {
+  /** Checks a forwarded command or a lease's expiry. Returns undefined, or rejects so that its sender retries. */
+  admit(command: Uint8Array): Promise<never> | undefined {
     const problem = this.#droppedRevisions.obstacleTo(command);
     return problem === undefined ? undefined : Promise.reject(kvError('KV_UNAVAILABLE', { context: { problem } }));
   }

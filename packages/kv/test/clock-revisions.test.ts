@@ -170,11 +170,11 @@ test('until it has skipped, a server refuses forwarded writes, but renews leases
   const write = encodeCommand(put('a', ''));
   const renewal = encodeCommand({ case: 'leaseKeepAlive', value: { ID: 1n } });
 
-  await expect(service.admitForwarded(write)).rejects.toMatchObject({ code: 'KV_UNAVAILABLE' });
-  expect(service.admitForwarded(renewal)).toBeUndefined();
+  await expect(service.admit(write)).rejects.toMatchObject({ code: 'KV_UNAVAILABLE' });
+  expect(service.admit(renewal)).toBeUndefined();
 
   allowed.resolve(true);
   await clock.advance(1);
-  expect(service.admitForwarded(write)).toBeUndefined();
+  expect(service.admit(write)).toBeUndefined();
   service.close();
 });

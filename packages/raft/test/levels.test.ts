@@ -129,6 +129,20 @@ describe('level 6', () => {
 });
 
 describe('a leader', () => {
+  test('sends nothing to its peers during withoutPeers, and resumes even if the work fails', async () => {
+    const { level, network, send, after } = serverWith({ c: 'today' });
+    network.connected('c');
+    await after();
+    const failing = level.withoutPeers(async () => {
+      send('c');
+      expect(await after()).toEqual([]);
+      throw new Error('no snapshot');
+    });
+    await expect(failing).rejects.toThrow('no snapshot');
+    send('c');
+    expect(await after()).toEqual(['send c']);
+  });
+
   test('marks its directory before it proposes the level, once for all requests', async () => {
     const { level, after } = serverWith({ b: 'newest', c: 'next' });
     expect(await Promise.all([level.raise(7), level.raise(7)])).toEqual([undefined, undefined]);

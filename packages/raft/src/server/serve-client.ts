@@ -34,8 +34,8 @@ export interface Serving {
   readonly mayRead?: () => boolean;
   /**
    * Decides whether a command may be appended to the log. Returns undefined to admit it immediately. Otherwise, the
-   * promise resolves to the reason for refusing the command, or to undefined if it is admitted after all. If it rejects,
-   * the client is told to try again.
+   * promise resolves to the reason for refusing the command, or to undefined if it is admitted after all. If it
+   * rejects, the client is told to try again.
    */
   readonly admit?: ((command: Uint8Array) => Promise<string | undefined> | undefined) | undefined;
   readonly commandBytesMax: number;
