@@ -68,7 +68,7 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
       minutes: 12,
     },
     deployments: { what: 'hosts replaced by empty ones, under writes', judges: stores, minutes: 40 },
-    upgrades: { what: 'up from the last release and back', judges: [...stores, 'gms', 'tracker'], minutes: 15 },
+    upgrades: { what: 'up from the last release and back', judges: [...stores, 'gms', 'tracker'], minutes: 7 },
     release: {
       what: 'packing, installing, the manual of the last release',
       judges: 'all',

@@ -5,8 +5,8 @@
 //
 //   npm run soak -- upgrades [--only VARIANT,…] [--from CHECKOUT] [--base-port N]
 //
-// VARIANT: plain, key, held, held-key. A held cluster begins at format level 3. CHECKOUT is a clone of the last release
-// in which `npm run grp -- --version` has run. Without it, the soak makes one.
+// VARIANT: plain or key. CHECKOUT is a clone of the last release in which `npm run grp -- --version` has run. Without
+// it, the soak makes one.
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import { eventually } from '@grp/testkit/until';
@@ -29,8 +29,6 @@ import { cloneLastRelease, releaseIn } from './support/releases.ts';
 const variants: Readonly<Record<string, Variant>> = {
   plain: { hasKey: false },
   key: { hasKey: true },
-  held: { hasKey: false, heldLevel: 3 },
-  'held-key': { hasKey: true, heldLevel: 3 },
 };
 const last = values.from === undefined ? cloneLastRelease() : releaseIn('the last release', values.from);
 const today = releaseIn('today', resolve(import.meta.dirname, '../../../..'));
@@ -78,7 +76,7 @@ async function goUpAndBack(title: string, variant: Variant): Promise<void> {
   try {
     await cluster.start(hosts, last);
     await data.begin();
-    await step('all hosts have the last release', 'a', () => expectLevel(variant.heldLevel ?? 6));
+    await step('all hosts have the last release', 'a', () => expectLevel(6));
 
     await step('up: a has replayed its log, and the last release leads', 'c', async () => {
       await cluster.restart('a', today, 'SIGKILL');

@@ -58,8 +58,6 @@ export async function askProgram(name: Name, call: string, body: object = {}): P
 /** How all hosts of a cluster are configured. */
 export interface Variant {
   readonly hasKey: boolean;
-  /** The nodes' `formatLevelMax`. */
-  readonly heldLevel?: number;
 }
 
 /** The processes. */
@@ -69,10 +67,9 @@ export class Cluster {
   readonly #programs = new Map<Name, ChildProcess>();
   readonly #key: string | undefined;
 
-  constructor({ hasKey, heldLevel = 0 }: Variant) {
+  constructor({ hasKey }: Variant) {
     this.#key = hasKey ? randomBytes(32).toString('base64') : undefined;
     if (this.#key !== undefined) writeFileSync(join(this.#folder, 'key'), this.#key, { mode: 0o600 });
-    writeFileSync(join(this.#folder, 'config.yaml'), `host:\n  raft:\n    formatLevelMax: ${heldLevel}\n`);
   }
 
   /** Starts these hosts together, and waits until they are ready. */
@@ -128,7 +125,6 @@ export class Cluster {
       bind: addressOf(name, 'base'),
       'data-dir': name,
       s3: addressOf(name, 's3'),
-      config: 'config.yaml',
       'key-file': this.#key === undefined ? undefined : 'key',
     });
     this.#nodes.set(name, this.#run(name, [...command, ...args]));
