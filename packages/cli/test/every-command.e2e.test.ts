@@ -17,8 +17,9 @@ import { foreignOutput, installed, type Installed, type InstalledProcess } from 
  * lines `---` run at the same time. The first one needs no cluster, and has a directory of its own.
  *
  * Two columns run a line once more. `full` is for commands that print and can be repeated: stdout has room for one byte.
- * `signal: CODE` is the exit code after a SIGINT while a node is silent, or after `until` (default: 0). Commands with
- * neither `signal` nor `until` print once, through the same code, so only the long run tries `full` on them.
+ * `signal: CODE` is the exit code after a SIGINT while a node is silent, or after `until` (default: 0).
+ *
+ * Commands that only print a result share the code for that, so only the long run tries `full` on all of them.
  */
 const script = String.raw`
 grp --help # full
@@ -203,6 +204,9 @@ grp raft fork --data-dir .grp/nodes/n3/data --label staging
 /** Prints a field of the cluster's state. */
 const field = `field() { node -p "require('./cluster.json').$1"; }`;
 
+/** Matches the lines that stream their output, or print it without the code that all commands share. */
+const hasOwnOutput = /# (?:signal|until): |^grp (?:--|help |completion |top |cluster logs |chat watch |metrics )/;
+
 function parseSteps(paragraph: string) {
   return paragraph.split('\n').map((text) => {
     const [command = '', ...columns] = text.split(' # ');
@@ -212,7 +216,7 @@ function parseSteps(paragraph: string) {
       stays: command.endsWith(' &'),
       until: valueOf('until'),
       isRepeated: columns.includes('again'),
-      fillsStdout: columns.includes('full') && (isLong || columns.some((one) => /^(?:signal|until): /.test(one))),
+      fillsStdout: columns.includes('full') && (isLong || hasOwnOutput.test(text)),
       signalCode: valueOf('signal'),
     };
   });

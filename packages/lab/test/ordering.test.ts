@@ -26,9 +26,11 @@ test.each<[string, number, readonly string[]]>([
   ['path', 20, ['path.broken', 'path.bypassed', 'flush']],
   ['sequencer-step', 48, sequencerSteps.map((step) => `step.${step}`)],
 ])('%s: up to %i seeds without a violation', async (scenario, seedCount, mustHappen) => {
+  // The seed chooses one of up to twelve steps, and the normal run tries each of them too.
+  const to = Math.max(scaled(seedCount), scenario.endsWith('step') ? 12 : 1);
   const report = await runSeeds({
     from: 1,
-    to: scaled(seedCount),
+    to,
     repeatEvery: 20,
     run: (seed) =>
       ordering.run(scenario, {
@@ -40,7 +42,7 @@ test.each<[string, number, readonly string[]]>([
     replay: (seed) => `npm run soak -- seeds ordering --scenario ${scenario} --first ${seed} --seeds 1`,
   });
   assertSeeds(report, { mustHappen: isLong ? mustHappen : [] });
-  expect(report.seedCount).toBe(scaled(seedCount));
+  expect(report.seedCount).toBe(to);
 });
 
 test('ISIS over FIFO links is FIFO and causal, which is no luck: without them hardly a run is', () => {

@@ -17,7 +17,7 @@ import {
 import { createLinks, sealTransport, type Links, type LinkSettings } from '@grp/link';
 import { openLinks } from '@grp/link/node';
 import { freeAddress } from '@grp/testkit/free-ports';
-import { scaled } from '@grp/testkit/long';
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 
 interface Options {
@@ -113,7 +113,7 @@ describe('a stream of messages both ways', () => {
   ] as const)('arrives in order and once, %s', async (_, options) => {
     const [a, b] = [await open(options), await open(options)];
     try {
-      await converse(a.links, b.links, scaled(20_000));
+      await converse(a.links, b.links, isLong ? 20_000 : 5_000);
       expect(a.links.stats().peers[0]?.resets).toBe(0);
     } finally {
       await Promise.all([a.close(), b.close()]);

@@ -73,6 +73,7 @@ async function play(kind: Kind, { way, phase, size, who, step }: Ending) {
   return { records, ender, staying, unsettled, isSettled: await ended, hasView: hasView(staying) };
 }
 
+// The normal run takes every fourth row, which still covers each way, phase and step.
 const rows = endings(lastStep).filter((_, index) => isLong || index % 4 === 0);
 
 describe.each(kinds)('with %s', (_, kind) => {

@@ -9,7 +9,7 @@ const shortened = globSync('{packages/*,scripts}/test/**/*.test.ts').filter((fil
 );
 const files = new Set([...globSync([...longFiles]), ...shortened]);
 const options = { stdio: 'inherit', env: { ...process.env, GRP_LONG: '1', TEST_BUILT: '1' } } as const;
-// As in `npm test`, the tests start the installed command.
+// As in `npm run test:rest`, the tests start the installed command.
 if (spawnSync('turbo', ['run', 'build'], { stdio: 'inherit' }).status !== 0) process.exit(1);
 // 50 nodes need both cores: beside four other files, they are not all ready in time.
 for (const some of Map.groupBy(files, (file) => file.includes('many-nodes')).values()) {

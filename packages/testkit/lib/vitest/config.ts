@@ -35,7 +35,7 @@ const unit = {
     // By default, V8 collects the whole heap after every 64 MiB of buffers, which a few simulated disks allocate.
     '--external-memory-accounted-in-global-limit',
     '--no-memory-reducer',
-    // Many files share a process, and most tests are short. So keep compiled code, and optimize only what is really hot.
+    // Many short tests share a process, so keep compiled code, and optimize only what is really hot.
     '--no-flush-bytecode',
     '--invocation-count-for-maglev=1500',
     '--invocation-count-for-turbofan=30000',
