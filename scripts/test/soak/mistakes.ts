@@ -3,7 +3,8 @@
 //   npm run soak -- mistakes [PACKAGE | PACKAGE/NAME]…
 //
 // Each mistake is a patch in `packages/*/test/mistakes`, which names the test file that should fail. The patches are applied
-// in a copy of this directory. Exit code 0, or 8 if a test fails without a mistake, or a mistake is not noticed; 2: usage.
+// in a copy of this directory. That file runs without the further seeds of the long run, as in `.ci/run`.
+// Exit code 0, or 8 if a test fails without a mistake, or a mistake is not noticed; 2: usage.
 import { execFileSync } from 'node:child_process';
 import {
   cpSync,
@@ -115,7 +116,6 @@ async function runTests(root: string, files: readonly string[], limit: number): 
   }, 500);
   // Threads, because their CPU time is that of this process.
   const run = { watch: false, bail: 1, cache: false, pool: 'threads', maxWorkers: 1 } as const;
-  process.env['GRP_LONG'] = '1'; // with all seeds
   const project = ['unit', 'slow-unit', 'long-unit', 'e2e'];
   const vitest = await createVitest({ root, project, reporters: [{}], ...run });
   // A thread refuses V8's flags, which only save time.
