@@ -424,7 +424,7 @@ export const logNotes: Readonly<Record<string, Note>> = {
   'raft.slow-leader': ['It lets other servers lead for at least five minutes.', 'Check its network, disk and CPU.'],
   'raft.stalled': stalled,
   'raft.superseded': [
-    'Another group has replaced this one, or this restored group has lost to one that works, so this server stays stopped.',
+    'A group that was restored or recovered from this one has replaced it, or this restored group has found its original at work, so this server stays stopped.',
     "**This directory may hold writes that the other group lacks**, so don't delete it. To join that group, [set it aside](../cluster.md#split-brain-when-two-groups-meet) with the exact command in `reason`, which keeps any stored files that the group still needs.",
   ],
   'raft.voters-missing': [

@@ -29,6 +29,8 @@ export interface StoreFacts {
   readonly at: string;
   /** The position of the metadata log when the backup was taken. Not every stored backup has it. */
   readonly position?: number;
+  /** The metadata's Raft group and its ancestors, as in the backup of any other group. Older backups lack it. */
+  readonly ancestry?: readonly string[];
   /** True if the S3 access keys come before all other files. Otherwise, they may be anywhere. */
   readonly keysFirst?: boolean;
 }

@@ -229,105 +229,30 @@ describe('when two groups meet', () => {
     expect([keeper.strangers().length, keeper.conflict()]).toEqual([foreignServers.length, undefined]);
   });
 
-  test('a restored group waits, and then beats a survivor without a quorum', async () => {
-    const operator = await three();
-    operator.nodes = ['n1', 'n3'];
-    operator.world.crash('n2');
-    await operator.platform.restore('n1', operator.acknowledged);
-    operator.platform.start('n1');
-    await operator.world.run(3_000);
-    expect(conflictsOf(operator)).toEqual(['other-group: wait n1', undefined]);
-    await operator.world.run(10_000);
-    expect(conflictsOf(operator)).toEqual([undefined, 'other-group: set-aside n3']);
-  });
+  test.each(['names', 'does not name'])(
+    'a restored group waits, and then beats a survivor without a quorum, if its backup %s that group',
+    async (how) => {
+      const operator = await three();
+      const ancestry = how === 'names' ? operator.ancestry : undefined;
+      operator.nodes = ['n1', 'n3'];
+      operator.world.crash('n2');
+      await operator.platform.restore('n1', operator.acknowledged, ancestry);
+      operator.platform.start('n1');
+      await operator.world.run(3_000);
+      expect(conflictsOf(operator)).toEqual(['other-group: wait n1', undefined]);
+      await operator.world.run(10_000);
+      expect(conflictsOf(operator)).toEqual([undefined, 'other-group: set-aside n3']);
+      expect(operator.platform.host('n3').keeper.isSuperseded).toBe(how === 'names');
+    },
+  );
 
-  test('a restored group gives way to its origin while that has a quorum', async () => {
+  test('a group from a backup of 0.10.0 is fenced while its origin has a quorum, but not for good', async () => {
     const operator = await three();
     await operator.platform.restore('n1', operator.acknowledged);
     operator.platform.start('n1');
     await operator.world.run(12_000);
     expect(conflictsOf(operator)).toEqual(['other-group: set-aside n1', undefined, undefined]);
-  });
-
-  test.each(['keeps running', 'restarts'])(
-    'a rehearsal that has lost and %s does not take over at an outage',
-    async (how) => {
-      const operator = await three();
-      const { platform, world } = operator;
-      await platform.restore('n4', operator.acknowledged);
-      platform.start('n4', operator.flags);
-      await world.run(3_000);
-      for (const name of ['n2', 'n3']) world.crash(name);
-      if (how === 'restarts') platform.start('n4');
-      await world.run(15_000);
-      expect(platform.host('n4').keeper.conflict()).toMatchObject({ cause: 'other-group', isFinal: true });
-      for (const name of ['n2', 'n3']) platform.start(name);
-      await operator.untilReady();
-      await operator.untilWritten();
-      expect(conflictsOf(operator)).toEqual([undefined, undefined, undefined]);
-    },
-  );
-
-  test.each(['keeps running', 'restarts'])(
-    'a rehearsal that only production lists, and that %s, does not take over either',
-    async (how) => {
-      const operator = await three();
-      const { platform, world } = operator;
-      await platform.restore('n4', operator.acknowledged);
-      platform.start('n4', { cluster: 'rehearsal' });
-      for (const name of operator.nodes) platform.start(name, { ...operator.flags, listed: [...operator.nodes, 'n4'] });
-      await world.run(8_000);
-      expect(platform.host('n4').keeper.conflict()).toMatchObject({ cause: 'other-group', isFinal: false });
-      for (const name of ['n2', 'n3']) world.crash(name);
-      if (how === 'restarts') platform.start('n4');
-      await world.run(20_000);
-      expect(platform.host('n4').keeper.conflict()).toMatchObject({ advice: { action: 'set-aside' } });
-      for (const name of ['n2', 'n3']) platform.start(name);
-      await operator.untilReady();
-      await operator.untilWritten();
-      expect(conflictsOf(operator)).toEqual([undefined, undefined, undefined]);
-    },
-  );
-
-  test.each(['keeps running', 'restarts'])('a rehearsal of three that %s does not take over either', async (how) => {
-    const operator = await three();
-    const { platform, world } = operator;
-    const rehearsal = ['n4', 'n5', 'n6'];
-    await platform.restore('n4', operator.acknowledged);
-    for (const name of rehearsal) platform.start(name, { cluster: 'rehearsal', join: name !== 'n4' });
-    await operator.until('three voters', () => platform.host('n4').status()?.configuration.voters.length === 3);
-    for (const name of rehearsal) platform.start(name, operator.flags);
-    await world.run(8_000);
-    for (const name of ['n2', 'n3']) world.crash(name);
-    if (how === 'restarts') for (const name of rehearsal) platform.start(name);
-    await world.run(20_000);
-    expect(rehearsal.map((name) => platform.host(name).server.isServing)).toEqual([false, false, false]);
-    for (const name of ['n2', 'n3']) platform.start(name);
-    await operator.untilReady();
-    await operator.untilWritten();
-    expect(conflictsOf(operator)).toEqual([undefined, undefined, undefined]);
-  });
-
-  test('a restored group that loses only while one of its voters is down serves again', async () => {
-    const operator = await lone();
-    const { platform, world } = operator;
-    operator.isWriting = false;
-    await platform.restore('n1', operator.acknowledged);
-    platform.start('n1', operator.flags);
-    await operator.untilReady([operator.add(), operator.add()]);
-    await operator.until('three voters', () => operator.voters.length === 3);
-    const staging = [1, 2, 3].map(() => operator.add({ cluster: 'staging', join: true, expect: 3 }));
-    await operator.untilReady(staging);
-    const command = new TextEncoder().encode('"x"');
-    for (const { raft } of staging.map((name) => platform.host(name))) raft?.propose(command).catch(() => {});
-    world.crash('n3');
-    await world.run(3_000);
-
-    platform.start('n1', { ...operator.flags, listed: [...operator.nodes] });
-    await world.run(5_000);
-    expect(platform.host('n1').keeper.conflict()).toMatchObject({ cause: 'other-group', isFinal: false });
-    platform.start('n3');
-    await operator.untilReady(['n1', 'n2', 'n3']);
+    expect(operator.platform.host('n1').keeper.isSuperseded).toBe(false);
   });
 
   test('a second restore on the same node is another group than a survivor of the first', async () => {
@@ -387,7 +312,7 @@ describe('a group that was replaced', () => {
   async function restoredBeside(): Promise<Operator> {
     const operator = await three();
     operator.isWriting = false;
-    await operator.platform.restore('n4', operator.acknowledged);
+    await operator.platform.restore('n4', operator.acknowledged, operator.ancestry);
     operator.nodes.push('n4');
     operator.platform.start('n4', operator.flags);
     await operator.world.run(3_000);
@@ -436,8 +361,9 @@ describe('a group that was replaced', () => {
     async (witness) => {
       const operator = await three();
       const { platform, world } = operator;
+      const { ancestry } = operator;
       for (const name of ['n2', 'n3']) world.crash(name);
-      await platform.restore('n4', operator.acknowledged);
+      await platform.restore('n4', operator.acknowledged, ancestry);
       operator.nodes.push('n4');
       platform.start('n4', operator.flags);
       await operator.untilReady(['n4']);

@@ -100,7 +100,7 @@ export async function holdInstant(part: DfsPart, clock: Clock, backupEnded: Abor
     if ([...replies.values()].some((reply) => reply?.kind === 'failed' && reply.code === 'DFS_BUSY')) {
       throw dfsError('DFS_BUSY', { hint: 'Too many backups are running. Try again when one has ended.' });
     }
-    instant = await readCurrent(group, clock, () => capture(meta, clock));
+    instant = await readCurrent(group, clock, () => capture(meta, clock, group.ancestry));
     return instant;
   } finally {
     // Narrow the hold, or release it if there is no instant. Blobs written from now on can then be freed as usual, so a
@@ -114,7 +114,7 @@ function runningServers({ state }: DfsMeta) {
 }
 
 /** Captures the current metadata. Later changes do not affect the result. */
-function capture(meta: DfsMeta, clock: Clock): Instant {
+function capture(meta: DfsMeta, clock: Clock, ancestry: readonly string[]): Instant {
   const { state } = meta;
   const { position, bytes } = state;
   const filesWith = (prefix: string) =>
@@ -126,7 +126,14 @@ function capture(meta: DfsMeta, clock: Clock): Instant {
   let allParts: ReturnType<typeof loadParts> | undefined;
 
   return {
-    facts: { kind: 'dfs', files: state.files.size, bytes, at: new Date(clock.wallMs()).toISOString(), position },
+    facts: {
+      kind: 'dfs',
+      files: state.files.size,
+      bytes,
+      at: new Date(clock.wallMs()).toISOString(),
+      position,
+      ancestry,
+    },
     files: (function* () {
       yield* [...keys, ...buckets];
       for (const file of all) if (!file.name.startsWith(ownPrefix)) yield file;

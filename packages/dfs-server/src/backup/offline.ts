@@ -92,7 +92,10 @@ export async function openOfflineRestore(
       await content.close();
     }
   }
-  return { group: { group: filesGroup, lastIndex: head.position ?? 0, stateMachine, build }, report };
+  return {
+    group: { group: filesGroup, lastIndex: head.position ?? 0, ancestry: head.ancestry, stateMachine, build },
+    report,
+  };
 }
 
 async function* counted(chunks: AsyncIterable<Uint8Array>, onProgress: (doneBytes: number) => void) {

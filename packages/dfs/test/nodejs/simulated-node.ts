@@ -83,7 +83,12 @@ function openGroup(host: Host, around: Surroundings, meta: DfsMeta, onChange: ()
       path: metadataPath,
       nodes: () => Array.from(members(), ([node, machine]) => [node, addressOf(machine, ports.raft)] as const),
       founder: { expect: 3, hasSeeds: true },
-      ports: { surroundings: () => ({ contacts: contacts() }), onFatal, onEvent: onChange, onPoll: onChange },
+      ports: {
+        surroundings: () => ({ contacts: contacts(), seeds: contacts() }),
+        onFatal,
+        onEvent: onChange,
+        onPoll: onChange,
+      },
       server: { group, stateMachine: machineOf(meta), voters: { min: 3, max: 5 }, log },
     },
   );

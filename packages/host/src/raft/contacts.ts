@@ -7,7 +7,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { formatAddress, type Address, type Clock, type Logger, type Millis } from '@grp/core';
 import { causeText, parseAddress, lookupUsualMs, resolveEarly, settlesWithin } from '@grp/core/internal';
 import { decodeText } from '@grp/core/internal/text';
-import { addressesOfRole, defaultPort, livingMembers } from '../roles/membership.ts';
+import { addressesOfRole, addressOfRole, defaultPort, livingMembers } from '../roles/membership.ts';
 import type { RaftContext } from '../options/options.ts';
 import { raftPort } from '../network/ports.ts';
 import type { ClusterServer } from '../network/cluster-file.ts';
@@ -66,9 +66,7 @@ export function followContacts({ name, options, network, membership, parts, cloc
   let seeds: readonly Address[] = [];
   let seedsAt: Millis = -Infinity;
   const lookUpSeeds = async (): Promise<void> => {
-    // A seed's Raft port is derived from its base port. If this node lets the system pick its ports (base port 0), the
-    // others probably do too, and then only the membership knows their Raft ports.
-    if (options.seeds.length === 0 || options.base.port === 0 || clock.now() < seedsAt) return;
+    if (options.seeds.length === 0 || clock.now() < seedsAt) return;
     seedsAt = clock.now() + seedsPollMs;
     const resolve = (some: readonly string[]) => parts.resolveSeeds(some, { defaultPort });
     // Use each address as soon as it is found, so that one slow name does not hold up the others.
@@ -86,6 +84,21 @@ export function followContacts({ name, options, network, membership, parts, cloc
     return firstLookup;
   };
   const listed = (): readonly ClusterServer[] => (file?.servers().length ? file.servers() : options.cluster);
+  /** Returns the Raft addresses to which the cluster file and the seeds lead. */
+  const named = (): readonly string[] => {
+    const members = membership === undefined ? [] : livingMembers(membership);
+    const raftAddressOf = (seed: Address): string | undefined => {
+      const member = members.find(({ address }) => address === seed);
+      if (member !== undefined) return addressOfRole(member, 'raft');
+      // Replicated roles can run without the membership, so assume that the Raft port is at the usual offset. But if this
+      // node lets the system pick its ports (base port 0), the others probably do too.
+      const { host, port } = parseAddress(seed);
+      const hasOffset = options.base.port !== 0 && port + raftPort.offset <= 65_535;
+      return hasOffset ? formatAddress(host, port + raftPort.offset) : undefined;
+    };
+    const others = listed().flatMap(({ id, peer }) => (id === name ? [] : peer));
+    return [...others, ...seeds.flatMap((seed) => raftAddressOf(seed) ?? [])];
+  };
   return {
     /** The current servers of the cluster file. */
     listed,
@@ -104,19 +117,10 @@ export function followContacts({ name, options, network, membership, parts, cloc
       const seeded = isLookingUp ? settlesWithin(clock, lookedUp(), { ms: lookupUsualMs }) : void lookUpSeeds();
       await Promise.all([file?.poll(), seeded]);
     },
+    named,
     /** Returns the Raft addresses of the other nodes, from all three sources. */
     addresses(): readonly string[] {
-      const members = new Set(membership === undefined ? [] : livingMembers(membership).map(({ address }) => address));
-      // Replicated roles can run without the membership. So for a seed that is not a known member, assume that its Raft
-      // port is at the usual offset.
-      const seeded = seeds
-        .filter((seed) => !members.has(seed))
-        .map((seed) => parseAddress(seed))
-        .flatMap(({ host, port }) =>
-          port + raftPort.offset > 65_535 ? [] : formatAddress(host, port + raftPort.offset),
-        );
-      const others = listed().flatMap(({ id, peer }) => (id === name ? [] : peer));
-      const all = new Set([...others, ...addressesOfRole(membership, 'raft').values(), ...seeded]);
+      const all = new Set([...named(), ...addressesOfRole(membership, 'raft').values()]);
       all.delete(network.self);
       return [...all];
     },

@@ -199,6 +199,11 @@ export class HostedGroup {
     return clockDoubt(aheadMs);
   }
 
+  /** What a backup says about its origin: this group and its ancestors. */
+  get ancestry(): readonly string[] {
+    return this.server.manager.ancestry;
+  }
+
   /**
    * A warning that names the running servers of other groups that have this group's name. Undefined if there are none,
    * or if this server has a refusal itself.
@@ -267,12 +272,6 @@ export class HostedGroup {
   /** Sends a request to the node at `to`. @throws GrpError RAFT_PEER_SILENT, RAFT_ANSWER_INVALID */
   ask<Request extends NodeRequest>(to: string, request: Request, timeoutMs: number) {
     return askNode(this.#network.requests, to, request, timeoutMs);
-  }
-
-  /** Responds to another server's poll with this server's facts, and with what it knows about the sender. */
-  factsFor(request: PeerQuestion): ServerFacts {
-    this.firstLimits?.heard((request.from as ServerFacts | undefined)?.firstLimits);
-    return this.server.factsFor(request) as ServerFacts;
   }
 
   /** Responds to a node that is looking for this group or trying to found it. */
@@ -344,6 +343,7 @@ export class HostedGroup {
         // Where to look for other servers. `contacts` come from the seeds, the membership and the cluster file.
         surroundings: () => ({
           contacts: contacts.addresses(),
+          seeds: contacts.named(),
           isLookingUp: contacts.isLookingUp(),
           members: this.#directory.addresses(),
           isDiskFull: parts.isDiskFull?.(),

@@ -84,13 +84,14 @@ export function nodeFormat(dataDir: string, group: string): FolderFormat {
       const [text = '', sum] = written.split('\n');
       return sum === checksum(text) ? parseRecord(text) : undefined;
     },
-    recordOf: ({ id, bootstrap, lineage, former, formerLineage, formerStore, forkedAt }) => ({
+    recordOf: ({ id, bootstrap, lineage, former, formerLineage, formerStore, ancestors, forkedAt }) => ({
       id,
       bootstrap,
       lineage,
       former,
       formerLineage,
       formerStore,
+      ancestors,
       forkedAt,
     }),
     identityIn: (record) => record as unknown as Identity,

@@ -37,6 +37,8 @@ export interface NewGroup {
   readonly group: string;
   readonly position: { readonly index: number; readonly term: number };
   readonly content: SnapshotPieces;
+  /** The groups that the backup names as its origin. */
+  readonly ancestry?: readonly string[] | undefined;
   /** Returns the format level of `content`, once that has been read. */
   readonly level?: (() => number) | undefined;
   /** Writes the files for the content directory of the group's role into `draft`. It runs before `content` is read. */
@@ -91,11 +93,11 @@ export async function writeNewGroups(
       const drafted = [];
       for (const group of groups) drafted.push({ ...group, draft: await makeDraft(logFolder(root, group.group)) });
 
-      for (const { group, draft, position, content, level } of drafted) {
+      for (const { group, draft, position, content, ancestry, level } of drafted) {
         const files = contents.find((one) => one.group === group);
         await files?.write(files.draft);
         const folder = await groupFolder(root, group, draft);
-        lineages.push(await restoreInto(folder, { id: node.name, position, content }));
+        lineages.push(await restoreInto(folder, { id: node.name, position, content }, ancestry));
         if (level !== undefined) folder.system.levelMark(folder.path).write(level());
         moves.push(...(await movesOfDraft(draft, logFolder(root, group))));
       }

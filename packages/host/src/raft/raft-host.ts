@@ -147,7 +147,7 @@ export class RaftHost {
     if (request.ask === 'forget') return encodeJson((await this.#context.forget?.(request.group, request.node)) ?? {});
 
     const group = this.#groupFor(request);
-    if (request.ask === 'server') return encodeJson(group?.factsFor(request) ?? this.#factsWithoutGroup(request));
+    if (group === undefined && request.ask === 'server') return encodeJson(this.#factsWithoutGroup(request));
     if (group === undefined) throw new Error('this node is not in that group');
     if (request.ask === 'founding') return encodeJson((await group.founding(request.question)) ?? { kind: 'none' });
     return encodeJson(await group.server.answer(request));

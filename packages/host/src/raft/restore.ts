@@ -57,6 +57,7 @@ export interface RebuiltGroup {
   readonly group: string;
   /** The highest index that the backup is known to have used. */
   readonly lastIndex: number;
+  readonly ancestry: NewGroup['ancestry'];
   /** The state, which `build` fills. */
   readonly stateMachine: StateMachine;
   /** Writes the content into the directory `draft`, and fills the state for a log that begins at `index`. */
@@ -91,16 +92,17 @@ export async function restoreGroups(
       group,
       position: { index: indexAfterLoss(index, systemClock().wallMs()), term },
       content,
+      ancestry: facts.ancestry,
       level: state?.level,
     });
   }
   // These come last, so that a damaged Raft group fails the restore before the long copy of the content.
-  for (const { group, lastIndex, stateMachine, build } of rebuilt) {
+  for (const { group, lastIndex, ancestry, stateMachine, build } of rebuilt) {
     const index = indexAfterLoss(lastIndex, systemClock().wallMs());
     const content = (async function* snapshot() {
       yield* new SessionedStateMachine(stateMachine).snapshot();
     })();
-    groups.push({ group, position: { index, term: 1 }, content, writeFiles: (draft) => build(draft, index) });
+    groups.push({ group, position: { index, term: 1 }, content, ancestry, writeFiles: (draft) => build(draft, index) });
   }
 
   refuseFolderOfProgram(node.dataDir);

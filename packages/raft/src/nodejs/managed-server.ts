@@ -401,8 +401,13 @@ export class ManagedServer {
 
   /** Responds to a request from another server. */
   async answer(request: GroupRequest): Promise<object> {
-    if (request.ask === 'server') return this.factsFor(request);
-    return request.ask === 'change' ? changeHere(this, request) : transferHere(this, request.to);
+    if (request.ask === 'change') return changeHere(this, request);
+    if (request.ask !== 'server') return transferHere(this, request.to);
+    if (!this.manager.isCheckedBy(request)) return this.factsFor(request);
+    // A linearizable read succeeds only if the leader reaches a quorum after the read has begun.
+    const read = this.current?.read(() => true, { timeoutMs: responseTimeoutMs / 2 });
+    const isAtWork = await read?.catch(() => false);
+    return { ...this.factsFor(request), isAtWork };
   }
 
   /** Returns the facts of this server, together with what it knows about the server that is asking. */

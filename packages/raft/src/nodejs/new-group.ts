@@ -13,6 +13,8 @@ import { join } from 'node:path';
 import { inspectLog, type Log, type LogInspection } from '@grp/storage';
 import { newestLevel } from '@grp/storage/internal';
 import { levelInEntry, levelMin } from '../managed/level/rules.ts';
+import { ancestryOf } from '../managed/group/descent.ts';
+import { isKeyList, type GroupMemory } from '../managed/group/facts.ts';
 import { groupKey } from '../managed/group/identity.ts';
 import { lossOf, lossText } from '../server/loss.ts';
 import {
@@ -39,12 +41,22 @@ const smallSegments = { firstSegmentBytes: 16_384, batchBytesMax: 1_024, entryBy
 /**
  * Replaces the log with one that contains only the snapshot from a backup, and returns the lineage of the new group.
  * The new log is moved into place only when it is complete, so a crash never leaves a partly restored log in use.
+ * @param ancestry the groups that the backup names. Backups of 0.10.0 and earlier name none
  */
-export async function restoreInto(folder: ServerFolder, beginning: SnapshotBeginning): Promise<string> {
+export async function restoreInto(
+  folder: ServerFolder,
+  beginning: SnapshotBeginning,
+  ancestry?: unknown,
+): Promise<string> {
   const [draft, log] = [join(folder.path, draftName), join(folder.path, 'log')];
   const { randomDigits, isVolume, makeFolder, removeFolder, renameFile, syncFolder } = folder.system;
   const lineage = randomDigits();
-  const identity = { id: beginning.id, bootstrap: undefined, lineage };
+  const identity = {
+    id: beginning.id,
+    bootstrap: undefined,
+    lineage,
+    ...(isKeyList(ancestry) && ancestry.length > 0 && { ancestors: ancestry }),
+  };
   const memory = { firstLevel: levelMin };
   const begin = (opened: Log): Promise<void> => beginFromSnapshot(opened, { ...randomOf(folder), ...beginning });
 
@@ -245,12 +257,14 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
   }
 
   // Swap in the new log and identity. `bootstrap` is undefined because the new log names the voter itself.
-  const formerStore = await storeOf(folder, identity);
+  const memory = await folder.readMemory();
+  const formerStore = storeOf(identity, memory);
   await swapLog(folder, {
     identity: {
       id,
       bootstrap: undefined,
       lineage,
+      ancestors: replacesGroup ? ancestryOf({ identity, memory }) : [],
       ...(replacesGroup && { ...fencingOf(identity, remains), formerStore }),
     },
     write: keepsEntries ? copyEntries : writeSnapshot,
@@ -278,8 +292,7 @@ function withLevels(machine: StateMachine, raiseLevel: Continuation['raiseLevel'
  * before, and that group's id is not final yet (stored by all voters), clients still know the store id from before
  * that recovery.
  */
-async function storeOf(folder: ServerFolder, { lineage, formerStore }: Identity): Promise<string | undefined> {
-  const { groupId } = await folder.readMemory();
+function storeOf({ lineage, formerStore }: Identity, { groupId }: GroupMemory): string | undefined {
   return (groupId?.state === 'final' ? undefined : formerStore) ?? groupKey({ groupId, lineage });
 }
 

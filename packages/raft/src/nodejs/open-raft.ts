@@ -458,7 +458,7 @@ function newServer<Command, Answer, Query, Result>(
       random: systemRandom(),
       logger,
       ask: programAsk(network.requests, group),
-      surroundings: () => ({ contacts }),
+      surroundings: () => ({ contacts, seeds: contacts }),
       // Without autopilot, reported addresses are not needed: the log and the option `servers` say where the servers
       // are, and they tell each other their addresses when they connect.
       learn(peer, address) {
@@ -572,7 +572,10 @@ function createOperations<Command, Answer, Query, Result>(
       });
       const { index, term, sizeBytes: bytes } = snapshot.info;
       const at = new Date().toISOString();
-      const written = replaceFile(file, raftBackup({ name: group, nodeName: id, at }, snapshot));
+      const written = replaceFile(
+        file,
+        raftBackup({ name: group, nodeName: id, at, ancestry: server.manager.ancestry }, snapshot),
+      );
       await written.catch(fileFailure(file)).finally(() => snapshot.close());
       return { group, index, term, bytes, at, server: id };
     },

@@ -67,8 +67,10 @@ export function programFormat(folder: string, owner: Owner): FolderFormat {
       return { id, group: owner.group, voters: bootstrap?.voters ?? [], ...lineages };
     },
     identityIn(record) {
-      const { id, voters, lineage, former, formerLineage, formerStore } = record as unknown as OwnerRecord;
-      return voters && { ...firstVoter({ ...owner, id }, voters), lineage, former, formerLineage, formerStore };
+      const { id, voters, lineage, former, formerLineage, formerStore, ancestors } = record as unknown as OwnerRecord;
+      return (
+        voters && { ...firstVoter({ ...owner, id }, voters), lineage, former, formerLineage, formerStore, ancestors }
+      );
     },
     unusable(problem, lost) {
       if (lost === 'log') return raftError('RAFT_FOLDER_INCOMPLETE', { context: { folder, problem } });

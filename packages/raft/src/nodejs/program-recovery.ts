@@ -108,7 +108,7 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
       if (isDatabase(checked.stateMachine) && checked.stateMachine.appliedIndex) await folder.unfinished.write(true);
       // Clients may have seen higher indexes than the backup has, so skip ahead to avoid reusing them.
       const position = { index: indexAfterLoss(facts.index, systemClock().wallMs()), term: facts.term };
-      await restoreInto(folder, { id, address: servers[id], position, content: readContent(parts) });
+      await restoreInto(folder, { id, address: servers[id], position, content: readContent(parts) }, facts.ancestry);
     });
     return restored;
   } finally {

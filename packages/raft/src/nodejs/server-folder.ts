@@ -50,6 +50,8 @@ export interface Identity {
   readonly formerLineage?: string | undefined;
   /** The id by which clients know the old group. It lets them recognize the new group as its successor. */
   readonly formerStore?: string | undefined;
+  /** If this server was restored, recovered or forked alone: the groups that its data comes from, oldest first. */
+  readonly ancestors?: readonly string[] | undefined;
   /**
    * Set if this server was forked together with the other servers of its group: the index of the last entry that came
    * from the original group. Addresses in the log up to this index belong to the original, and are ignored.

@@ -28,6 +28,8 @@ export interface Flags {
   /** The name of the node (default: that of its host). */
   name?: string;
   join?: boolean;
+  /** The hosts in `--join` (default: those of the cluster file, or with `join` all running hosts of the cluster). */
+  seeds?: readonly string[];
   expect?: number;
   /** The first voters of a cluster file. */
   listed?: readonly string[];
@@ -186,13 +188,13 @@ export class Platform {
     return this.#offline(name, write, 'empty');
   }
 
-  /** As `grp raft restore`. */
-  async restore(name: string, commands: readonly string[]): Promise<void> {
+  /** As `grp raft restore`. Without `ancestry`, the backup is one of 0.10.0. */
+  async restore(name: string, commands: readonly string[], ancestry?: readonly string[]): Promise<void> {
     const content = new SessionedStateMachine(machineOf({ commands: [...commands] })).snapshot();
     const beginning = { id: name, position: { index: commands.length + 1, term: 1 }, content };
     await this.#offline(
       name,
-      (host) => restoreInto(this.#folderOf(host), { ...beginning, random: host.random }),
+      (host) => restoreInto(this.#folderOf(host), { ...beginning, random: host.random }, ancestry),
       'empty',
     );
   }
@@ -302,6 +304,9 @@ export class Platform {
     const { name } = host;
     const { expect = 0, listed = [], quorumTimeoutMs, formatLevelMax, caughtUpEntries } = flags;
     const nodes = () => this.#nodesAround(name, flags);
+    const named = flags.seeds ?? flags.listed ?? (flags.join === true ? undefined : []);
+    const seeds = () =>
+      this.#nodesAround(name, { ...flags, ...(named && { listed: named }) }).map(([, address]) => address);
     return simulatedServer(
       { ...host, name: flags.name ?? name },
       {
@@ -312,7 +317,8 @@ export class Platform {
         ports: {
           newestLevel: levelMin + 1,
           surroundings: () => ({
-            contacts: nodes().map(([, address]) => address),
+            contacts: [...new Set([...nodes().map(([, address]) => address), ...seeds()])],
+            seeds: seeds(),
             isDiskFull: this.#fullDisks.has(name),
           }),
           onEvent: (event) => void (event.type === 'recovered' && onRecovered()),

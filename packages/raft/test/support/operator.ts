@@ -93,6 +93,12 @@ export class Operator {
     return statuses.filter(({ role }) => role === 'leader').toSorted((a, b) => b.term - a.term)[0]?.configuration;
   }
 
+  /** What a backup that is taken now says about its origin. */
+  get ancestry(): readonly string[] {
+    const ready = this.nodes.filter((name) => this.platform.isRunning(name) && this.platform.host(name).isReady());
+    return this.platform.host(ready[0] as string).keeper.ancestry;
+  }
+
   /** The nodes that vote. */
   get voters(): readonly string[] {
     return (this.configuration?.voters ?? []).map((id) => id.replace(/\..*/, '')).toSorted();
@@ -529,6 +535,8 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
   async disaster(operator) {
     const { platform, world } = operator;
     const backup = [...operator.acknowledged];
+    // A third of the backups are those of 0.10.0.
+    const ancestry = operator.below(3) === 0 ? undefined : operator.ancestry;
     await operator.untilWritten();
     await world.run(1_000);
     await operator.until('a leader', () => operator.livingVoters.length > 1);
@@ -539,7 +547,7 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
     operator.nodes = [first, second];
     operator.acknowledged.splice(0, Infinity, ...backup);
     operator.flags = joining;
-    if (way === 0) await platform.restore(first, backup);
+    if (way === 0) await platform.restore(first, backup, ancestry);
     else await platform.recover(first);
     if (way === 2) await platform.recover(second);
     // Two groups both take writes until they have met, and one of them is set aside.

@@ -16,7 +16,7 @@ export const slowFiles: readonly string[] = [
   'packages/jobs/test/{cluster,cost}.test.ts',
   'packages/tracker/test/restored.test.ts',
   // Long scenarios with whole Raft groups
-  'packages/raft/test/{group,one-cluster,copies,learners,verdicts,damage,replica-check,slow-lines,slow-server}.test.ts',
+  'packages/raft/test/{group,one-cluster,copies,descent,learners,verdicts,damage,replica-check,slow-lines,slow-server}.test.ts',
   'packages/raft/test/{last-copy,versions,two-deployments,database,key-rotation,outage}.test.ts',
   // Large content, many files, many watches, and inputs at their limits
   'packages/dfs/test/{objects,master-bad-data,balancer,rule}.test.ts',

@@ -1,17 +1,17 @@
 // Works out why a server must not serve although its log is open, and what an operator can do about it. The result is
-// plain data, which the host turns into a message. The rules themselves are in copies.ts, rivals.ts and takeover.ts.
+// plain data, which the host turns into a message. The rules themselves are in copies.ts, rivals.ts and descent.ts.
 import { successorOf } from './copies.ts';
+import { awaitedAncestor } from './descent.ts';
 import { maySucceed, rivalOf, foreignServersOf, viewNow } from './rivals.ts';
 import { viewOf } from './own-facts.ts';
-import type { GroupState } from './state.ts';
-import { hasLostTo, unreplacedRival } from './takeover.ts';
+import type { GroupState, KnownPeer } from './state.ts';
 
 /** What an operator should do. No action deletes data. */
 export interface GroupAdvice {
   /**
    * - `set-aside`: stop the node, move the group's data out of the way, and start the node again as a new server.
    * - `fork`: stop the node, turn its groups into those of a new cluster with `grp raft fork`, and start it again.
-   * - `wait`: do nothing yet. This group takes over if the other group stays without a leader.
+   * - `wait`: do nothing yet. This group continues if the other group stays without a leader.
    */
   readonly action: 'set-aside' | 'fork' | 'wait';
   /** The node on which to do it. */
@@ -55,13 +55,22 @@ export function conflictOf(state: GroupState): GroupConflict | undefined {
   if (copied !== undefined) {
     return { cause: 'copy', other: copied.node, isFinal: original !== undefined, advice: to('set-aside') };
   }
+  const against = ({ facts, reach }: KnownPeer, action: GroupAdvice['action']): GroupConflict => ({
+    cause: 'other-group',
+    other: facts.node,
+    isFinal: false,
+    isSilent: reach !== 'answers',
+    advice: to(action),
+  });
+  const ancestor = awaitedAncestor(state);
+  if (ancestor !== undefined) return against(ancestor, 'wait');
+
   if (foreignServersOf(state).length === 0) return undefined;
   const own = viewOf(state);
-  const rival = rivalOf(state, own) ?? unreplacedRival(state, own);
+  const rival = rivalOf(state, own);
   if (rival === undefined) return undefined;
   const view = viewNow(state, rival);
   // A restored or recovered group with data will win if the other group, which has no leader now, stays without one.
   const mayStillWin = maySucceed(own, view) && (view.leaderlessMs ?? 0) > 0 && (own.commandIndex ?? 0) > 0;
-  const advice = to(mayStillWin && !hasLostTo(state, view) ? 'wait' : 'set-aside');
-  return { cause: 'other-group', other: rival.facts.node, isFinal: false, isSilent: rival.reach !== 'answers', advice };
+  return against(rival, mayStillWin ? 'wait' : 'set-aside');
 }

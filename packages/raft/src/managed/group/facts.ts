@@ -43,8 +43,7 @@ export interface LeaderList {
 export interface Replacement {
   /**
    * - `superseded`: the new group was recovered from a server of the old group.
-   * - `other-group`: the new group took over while the old group had no quorum, or a restored or recovered group lost
-   *   to a group that works.
+   * - `other-group`: the old group's seeds led to the new group, or a restored server found its ancestor at work.
    */
   readonly cause: 'superseded' | 'other-group';
   /** A node of the group that continues. */
@@ -71,9 +70,14 @@ export interface GroupMemory {
   readonly isAgreed?: boolean | undefined;
   /** Set if this server's group was replaced. The server then no longer serves, even after a restart. */
   readonly gaveWay?: Replacement | undefined;
-  /** The id and lineage (`groupKey`) of each group that this group has replaced. */
+  /**
+   * The `groupKey` of each group from which this one descends, oldest first. It is empty for a fork. A restored server
+   * stores it here once it has passed its check (descent.ts), and servers that join copy it.
+   */
+  readonly ancestors?: readonly string[] | undefined;
+  /** Stored by 0.10.0: the `groupKey` of each group that this group has replaced. */
   readonly replaced?: readonly string[] | undefined;
-  /** The working groups to which this restored or recovered group has lost, and which it therefore never replaces. */
+  /** Stored by 0.10.0: the groups to which this one has lost, each as this group's lineage, `<` and their `groupKey`. */
   readonly defeats?: readonly string[] | undefined;
 }
 
@@ -93,6 +97,8 @@ export interface GroupFacts extends GroupMemory {
   readonly label: string;
   /** Absent for a group that was never restored, recovered or forked. */
   readonly lineage?: string | undefined;
+  /** The server was restored, and has not yet passed the check for an ancestor at work (descent.ts). */
+  readonly isUnchecked?: boolean | undefined;
   readonly lastIndex: LogIndex;
   /** The term of the entry at `lastIndex`. Only responses have it, and only while the log is open. */
   readonly lastTerm?: number | undefined;
@@ -162,6 +168,8 @@ export interface Verdict {
   readonly hasRemovedYou: boolean;
   /** The responder's group has replaced the sender's group. */
   readonly isSuperseded?: boolean | undefined;
+  /** For an unchecked descendant: the responder's leader has confirmed its quorum since the request arrived. */
+  readonly isAtWork?: boolean | undefined;
   /** The sender is in the responder's configuration. */
   readonly hasYou?: boolean | undefined;
   /** The sender is a voter in that configuration. */
@@ -182,7 +190,7 @@ export interface PeerQuestion {
   readonly from?: PeerFacts | undefined;
   /**
    * The sender's seeds, membership or server list say that the receiver belongs to its cluster. The receiver then
-   * treats the sender as part of its own cluster, so that the sender's group can stop or replace the receiver's.
+   * treats the sender as part of its own cluster, so that the sender's group can fence the receiver's.
    */
   readonly isInvited?: boolean | undefined;
   /** Restricts the invitation to a receiver with this `groupKey`. */
@@ -196,8 +204,8 @@ export type PeerAnswer = PeerFacts & Verdict;
 export const removalsMax = 64;
 /** How many pinned learners a group can have. An operator's change that would pin more is refused. */
 export const pinnedMax = 64;
-/** How many replaced groups a group remembers. Beyond that, it forgets the oldest. */
-export const replacedMax = 16;
+/** How many ancestors a group remembers. Beyond that, it forgets the oldest. */
+export const keysMax = 16;
 /** How many voter addresses `GroupFacts.voters` can hold. */
 export const referralsMax = 16;
 const phases: readonly unknown[] = ['starting', 'looking', 'new', 'member'];
@@ -222,15 +230,20 @@ export function isPeerQuestion(value: unknown): value is PeerQuestion {
 /** Whether a value from the disk or the network has the fields of `GroupMemory`. */
 export function isGroupMemory(value: unknown): value is GroupMemory {
   if (!isRecord(value)) return false;
-  const { groupId, removals, pinned, gaveWay, replaced, defeats, firstLevel } = value;
+  const { groupId, removals, pinned, gaveWay, ancestors, replaced, defeats, firstLevel } = value;
   return (
     isOptional(firstLevel, isWhole) &&
     isOptional(groupId, isGroupId) &&
     isOptional(gaveWay, isReplacement) &&
-    [replaced, defeats].every((list) => isOptional(list, (keys) => isListOf(keys, isText, replacedMax))) &&
+    [ancestors, replaced, defeats].every((list) => isOptional(list, isKeyList)) &&
     isOptional(removals, (list) => isLeaderList(list, removalsMax)) &&
     isOptional(pinned, (list) => isLeaderList(list, pinnedMax))
   );
+}
+
+/** Whether a value from the disk, the network or a backup is a list of `groupKey`s. */
+export function isKeyList(value: unknown): value is readonly string[] {
+  return isListOf(value, isText, keysMax);
 }
 
 function isGroupFacts(value: unknown): boolean {

@@ -18,10 +18,11 @@ import type { Millis, Random } from '@grp/core';
 import { successorMark } from '@grp/core/internal';
 import { allVoters, majority } from '../../protocol/configurations.ts';
 import { isLineage } from '../lineage.ts';
+import { isSeededDescendant } from './descent.ts';
 import type { GroupFacts, GroupId, GroupMemory } from './facts.ts';
 import { isReading, invitedMembers } from './identity.ts';
 import { strongest } from './rivals.ts';
-import { hasServer, knownPeers, phaseOf, type GroupState } from './state.ts';
+import { hasServer, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
 /**
  * Two readings agree if they are this close. The limit is generous because each server reads its clock when it starts.
@@ -46,10 +47,11 @@ export function newGroupId(
 
 /**
  * Returns what a copied directory stores after `grp raft fork`. Its id is reset, so that the voters agree on a new one
- * as founders do. Otherwise, a server from an earlier fork with the same label could mix its log with theirs.
+ * as founders do. Otherwise, a server from an earlier fork with the same label could mix its log with theirs. A
+ * fork has no ancestors.
  */
 export function forkedMemory(memory: GroupMemory, random: Random, wallMs: number): GroupMemory {
-  return { ...memory, groupId: newGroupId({ random, now: 0, wallOffsetMs: wallMs }, 'founded') };
+  return { ...memory, groupId: newGroupId({ random, now: 0, wallOffsetMs: wallMs }, 'founded'), ancestors: [] };
 }
 
 /**
@@ -75,13 +77,24 @@ function proposalOf({ now, startedAt, identity }: GroupState, own: GroupId, othe
   return { value: `0${median.slice(1)}${mark}`, state: others.length === 0 ? 'final' : own.state } satisfies GroupId;
 }
 
+/** A server of the group that a new server should join: the strongest one whose descendant its seeds do not lead to. */
+function chosenServer(state: GroupState): KnownPeer | undefined {
+  const members = invitedMembers(state);
+  const isReplaced = ({ facts }: KnownPeer): boolean =>
+    members.some((other) => isSeededDescendant(state, other, facts.view ?? {}));
+  return strongest(
+    state,
+    members.filter((peer) => !isReplaced(peer)),
+  );
+}
+
 /** The group id that this server should store next. It equals the stored id if there is nothing to do. */
 export function nextGroupId(state: GroupState): GroupId | undefined {
   const { groupId: own } = state.memory;
   const phase = phaseOf(state);
   if (phase === 'new') {
     // A new server chooses its group before it is added, so that two groups cannot both add it.
-    const offered = strongest(state, invitedMembers(state))?.facts.view;
+    const offered = chosenServer(state)?.facts.view;
     if (offered === undefined) return own;
     return offered.groupId?.state === 'final' ? offered.groupId : undefined;
   }
@@ -101,7 +114,7 @@ export function nextGroupId(state: GroupState): GroupId | undefined {
 export function addingGroup(state: GroupState): GroupFacts | undefined {
   const { groupId: own } = state.memory;
   if (phaseOf(state) !== 'new' || own?.state !== 'final') return undefined;
-  const chosen = strongest(state, invitedMembers(state));
+  const chosen = chosenServer(state);
   const view = chosen?.facts.view;
   if (view?.groupId?.value !== own.value || chosen?.verdict?.hasYou !== true) return undefined;
   return view.lineage === undefined || isLineage(view.lineage) ? view : undefined;

@@ -159,6 +159,31 @@ export function groupKey({ groupId, lineage }: Pick<GroupFacts, 'groupId' | 'lin
   return groupId && `${groupId.value}+${lineage ?? ''}`;
 }
 
+/** The keys of the groups from which this server's group descends. Undefined if it has none, or does not know them. */
+export function ancestorsOf({
+  identity,
+  memory,
+}: Pick<GroupState, 'identity' | 'memory'>): readonly string[] | undefined {
+  return memory.ancestors ?? identity?.ancestors;
+}
+
+/** Whether the first group was restored or recovered from the second, directly or in several steps. */
+export function descendsFrom(
+  { ancestors = [] }: Pick<GroupFacts, 'ancestors'>,
+  other: Pick<GroupFacts, 'groupId' | 'lineage'>,
+): boolean {
+  const key = groupKey(other);
+  return key !== undefined && ancestors.includes(key);
+}
+
+/**
+ * Whether this server was restored from a backup that names its group, and has yet to pass the check of its first start
+ * (descent.ts). A recovery, which sets `former`, has made its check before it changed the directory.
+ */
+export function isUnchecked({ identity, memory }: Pick<GroupState, 'identity' | 'memory'>): boolean {
+  return (identity?.ancestors?.length ?? 0) > 0 && identity?.former === undefined && memory.ancestors === undefined;
+}
+
 /** The invited peers that respond and are members of a group, whether this one or another. */
 export function invitedMembers(state: GroupState): readonly KnownPeer[] {
   return knownPeers(state).filter(
@@ -216,10 +241,11 @@ export function listedBeginning(state: GroupState): 'first-voter' | 'new-server'
  * Whether a sole voter must still wait for its contacts to respond before it serves. It needs no other server for a
  * quorum, but its directory may be left over from a trial run, while the other nodes have the real group. The wait ends
  * at most `foundingPatienceMs` after startup, or after the seeds' names have been resolved (`isLookingUp`) if that is
- * later. A server with a lineage instead waits for other restored servers, which might fence it (restored.ts).
+ * later. A server with a lineage instead waits for other restored servers, which might fence it (restored.ts), and for
+ * its ancestors (descent.ts).
  */
 export function isChecking(state: GroupState): boolean {
-  if (state.identity?.lineage !== undefined) return isSearchingRestored(state);
+  if (state.identity?.lineage !== undefined) return isSearchingRestored(state) || isUnchecked(state);
   const { hasChecked, status, surroundings, now, startedAt, lookingUpAt = startedAt, memory } = state;
   if (hasChecked || now - lookingUpAt >= foundingPatienceMs) return false;
   if (status === undefined) return true;

@@ -1,13 +1,13 @@
 // Decides which servers are treated as part of this cluster, or "invited" (`Peer.isInvited`). Only the group of an
-// invited server can stop this group from serving, or be replaced by it. A "contact" is an address from the seeds, the
+// invited server can stop this group from serving. A "contact" is an address from the seeds, the
 // membership or a list of servers. A peer is normally invited because its address is a contact, or because its requests
 // invite this server.
 //
 // Invariant: once an address is no longer a contact, its invitation holds only for the group that used to be there.
 //
 // Example: production loses two of its three hosts, and a recovered server of staging gets one of their addresses. The
-// last server of production still sends requests there. If they invited whoever receives them, staging would replace
-// production permanently.
+// last server of production still sends requests there. If they invited whoever receives them, staging would fence
+// that server.
 import type { PeerFacts, PeerQuestion } from './facts.ts';
 import { groupKey } from './identity.ts';
 import { isAwaited } from './pinned.ts';

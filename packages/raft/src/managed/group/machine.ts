@@ -38,6 +38,7 @@ import {
   originalOf,
   serversWithId,
 } from './copies.ts';
+import { mayPass, replacementBy, replacementIn, votersOfAncestors } from './descent.ts';
 import {
   removalsMax,
   type GroupMemory,
@@ -47,10 +48,10 @@ import {
   type PeerQuestion,
 } from './facts.ts';
 import { nextGroupId } from './group-id.ts';
-import { isChecking, mayBeInGroup, mustStartOver, peerOf } from './identity.ts';
+import { isChecking, isUnchecked, mayBeInGroup, mustStartOver, peerOf } from './identity.ts';
 import { invitationFor, invitesThisServer, mayBeOtherServer } from './invitations.ts';
 import { isChangePending, nextSteps, noteAbsences } from './leader.ts';
-import { viewOf, factsOf } from './own-facts.ts';
+import { factsOf } from './own-facts.ts';
 import { busyMs, duePeers, needsMemory, needsProgress, plansAtPolls, pollPause } from './pace.ts';
 import { isAwaited, settledPins } from './pinned.ts';
 import {
@@ -64,7 +65,6 @@ import {
   type ServerIdentity,
   type Surroundings,
 } from './state.ts';
-import { voterAddressesOfRivalGroups, nextReplaced, noteDefeat, replacementIn } from './takeover.ts';
 
 /** An input of `ManagerMachine`. */
 export type GroupInput =
@@ -360,9 +360,7 @@ function onResponse(state: GroupState, from: string, response: PeerAnswer | 'sil
 function heedVerdict(state: GroupState, peer: Peer, response: PeerAnswer): void {
   // A server with an empty log can start over under a new id. It has nothing to lose, so it joins the new group instead
   // of stopping.
-  if (response.isSuperseded === true && !mustStartOver(state)) {
-    state.gaveWay ??= { cause: 'superseded', node: response.node, lineage: state.identity?.lineage };
-  }
+  if (!mustStartOver(state)) state.gaveWay ??= replacementBy(state, peer, response);
   // Believe a report of removal only from a server of this group that is invited or in the configuration.
   const isOwnGroup =
     response.id !== null && peerOf(state, response.id) === peer && (peer.isInvited || hasServer(state, response.id));
@@ -376,7 +374,6 @@ function decide(state: GroupState, isPoll: boolean): void {
   if (status !== undefined && !isChecking(state)) state.hasChecked = true;
   if (isPoll) findPeers(state);
   searchForOriginal(state);
-  const defeats = noteDefeat(state, () => viewOf(state));
   if (state.gaveWay !== undefined) return rememberGivingWay(state);
   askPeers(state);
 
@@ -387,11 +384,10 @@ function decide(state: GroupState, isPoll: boolean): void {
     effects.push({ type: 'start-over' });
     return;
   }
-  if (defeats === undefined) updateMemory(state);
-  else save(state, { ...state.memory, defeats });
+  updateMemory(state);
 
   // Only the leader times the absence of servers and plans changes. In a large, stable group it plans only at polls.
-  if (status.role !== 'leader' || isIsolated(state)) return state.absentSince.clear();
+  if (status.role !== 'leader' || isIsolated(state) || isUnchecked(state)) return state.absentSince.clear();
   if (isPoll || !plansAtPolls(state)) planChange(state, status);
 }
 
@@ -432,7 +428,7 @@ function searchForOriginal(state: GroupState): void {
 /** Tracks the addresses that are worth asking, and forgets the others after `keepMs`. */
 function findPeers(state: GroupState): void {
   const { surroundings, peers, now, status } = state;
-  for (const address of [...surroundings.members, ...voterAddressesOfRivalGroups(state)]) trackPeer(state, address);
+  for (const address of [...surroundings.members, ...votersOfAncestors(state)]) trackPeer(state, address);
   for (const address of surroundings.contacts) {
     const peer = trackPeer(state, address);
     if (peer !== undefined) peer.isInvited = true;
@@ -480,7 +476,7 @@ function askPeers(state: GroupState): void {
 
 /**
  * Stores `memory` if it needs to change: because the group id has advanced, a peer has a newer version of one of the
- * leader's lists, or the group has replaced another group.
+ * leader's lists, or the group's ancestors can be stored.
  */
 function updateMemory(state: GroupState): void {
   const { memory } = state;
@@ -495,12 +491,14 @@ function updateMemory(state: GroupState): void {
   const [removals, pinned] = [newest('removals'), newest('pinned')];
 
   const isSame = groupId?.value === memory.groupId?.value && groupId?.state === memory.groupId?.state;
-  const replaced =
-    nextReplaced(state, () => viewOf(state)) ??
-    views.reduce((best, { replaced: keys = [] }) => (keys.length > (best?.length ?? 0) ? keys : best), own.replaced);
-  if (isSame && removals === memory.removals && pinned === memory.pinned && replaced === memory.replaced) return;
+  const ancestors = mayPass(state)
+    ? state.identity?.ancestors
+    : (own.ancestors ?? views.find((view) => view.isUnchecked !== true && view.ancestors)?.ancestors);
+  const replaced = own.replaced ?? views.find((view) => view.replaced)?.replaced;
+  const lists = { removals, pinned, ancestors, replaced };
+  if (isSame && Object.entries(lists).every(([name, list]) => list === memory[name as keyof typeof lists])) return;
   const fromPreview = isFromPreview(state, phaseOf(state) === 'member', views) || undefined;
-  save(state, { ...own, groupId, removals, pinned, replaced, isFromPreview: fromPreview });
+  save(state, { ...own, groupId, ...lists, isFromPreview: fromPreview });
 }
 
 function save(state: GroupState, memory: GroupMemory): void {

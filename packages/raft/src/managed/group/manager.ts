@@ -17,6 +17,7 @@ import { levelMin } from '../level/rules.ts';
 import { changeByOperator } from './change-by-operator.ts';
 import { conflictOf, type GroupConflict } from './conflict.ts';
 import { isCheckingMove, isIsolated } from './copies.ts';
+import { ancestryOf, awaitedAncestor, isCheckedBy } from './descent.ts';
 import { type GroupFacts, type GroupMemory, type PeerAnswer, type PeerFacts, type PeerQuestion } from './facts.ts';
 import { addingGroup, newGroupId } from './group-id.ts';
 import {
@@ -114,6 +115,11 @@ export class GroupManager {
     const { memory, identity } = this.#state;
     const id = identity && groupKey({ groupId: memory.groupId, lineage: identity.lineage });
     return storeName(id, this.finalId !== undefined && this.#mayServe && phaseOf(this.#state) !== 'new');
+  }
+
+  /** What a backup says about its origin: this group and its ancestors. */
+  get ancestry(): readonly string[] {
+    return ancestryOf(this.#state);
   }
 
   /** Whether an operator has removed this server. */
@@ -247,11 +253,13 @@ export class GroupManager {
     this.#runner.push({ type: 'identified', identity, memory, hasChecked: !mayHaveRival, mayBeCopy });
   }
 
-  /** Resolves when a restored server has finished looking for other restored servers (restored.ts), or has stopped. */
+  /** Resolves when a restored server has finished its checks, has found an ancestor to wait for, or has stopped. */
   async awaitRestoredSearch(): Promise<void> {
     const state = this.#state;
     if (state.identity?.lineage === undefined) return;
-    await this.#runner.until(() => state.status === undefined || !isChecking(state));
+    await this.#runner.until(
+      () => state.status === undefined || !isChecking(state) || awaitedAncestor(state) !== undefined,
+    );
     this.notice();
   }
 
@@ -261,6 +269,11 @@ export class GroupManager {
     this.#runner.push({ type: 'observed', status: this.#runner.status(), surroundings: this.#ports.surroundings() });
     this.#mayServe = !this.isChecking && this.conflict() === undefined;
     this.#ports.onPoll();
+  }
+
+  /** Whether the sender of a request wants to know if this group is at work (`Verdict.isAtWork`). */
+  isCheckedBy({ from }: PeerQuestion): boolean {
+    return from !== undefined && isCheckedBy(this.#state, from);
   }
 
   /** Responds to the request of another server. */

@@ -4,7 +4,7 @@ import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { serversWithId } from './copies.ts';
 import { referralsMax, type GroupFacts, type PeerFacts, type PeerQuestion, type Verdict } from './facts.ts';
-import { peerOf } from './identity.ts';
+import { ancestorsOf, isUnchecked, peerOf } from './identity.ts';
 import { mayLeave } from './leader.ts';
 import { supersedes } from './rivals.ts';
 import { hasServer, isFull, isMoved, phaseOf, type GroupState } from './state.ts';
@@ -35,6 +35,8 @@ export function viewOf(state: GroupState): GroupFacts {
     phase: phaseOf(state),
     label: options.label,
     lineage: identity?.lineage,
+    ancestors: ancestorsOf(state),
+    isUnchecked: isUnchecked(state) || undefined,
     lastIndex: status?.lastIndex ?? 0,
     commandIndex: reportedCommandIndex(state),
     isUnused: isUnused(state) || undefined,

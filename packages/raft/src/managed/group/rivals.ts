@@ -3,23 +3,23 @@
 //
 // `compareGroups` ranks the groups. Unless the weaker one `isEstablished`, it is "fenced": it keeps running, but
 // refuses to serve. Only "invited" peers, which are known to belong to this cluster, can cause that. A group that was
-// restored, recovered or forked has a new "lineage", a tag that tells its log from the original. If it `supersedes` the
-// original, the servers of the original stop for good.
+// restored, recovered or forked has a new "lineage", a tag that tells its log from the original. A group and its
+// ancestor are not ranked: descent.ts decides between them, unless a recovered group `supersedes` a server.
 //
 // A peer's `facts.view` describes the peer and its group, and its `reach` says whether it responds.
 import type { Millis } from '@grp/core';
 import { successorMark } from '@grp/core/internal';
 import type { ServerId } from '../../protocol/types.ts';
 import type { GroupFacts, PeerFacts } from './facts.ts';
-import { isReading, isOfOtherGroup, groupKey } from './identity.ts';
+import { descendsFrom, isReading, isOfOtherGroup, groupKey } from './identity.ts';
 import { knownPeers, type GroupState, type KnownPeer, type ServerIdentity } from './state.ts';
 
 /** A group that has had no leader for this long is assumed to have lost its quorum. An election takes less time. */
 export const noQuorumMs: Millis = 10_000;
 
 /**
- * Whether the server `id` must stop, because this group was recovered from its group (`grp raft recover`) or has taken
- * over from it (takeover.ts).
+ * Whether the server `id` must stop, because this group was recovered from its group (`grp raft recover`), or has
+ * replaced it under 0.10.0.
  */
 export function supersedes(
   { identity, options, memory }: GroupState,
@@ -27,7 +27,6 @@ export function supersedes(
   { view }: Pick<PeerFacts, 'view'>,
 ): boolean {
   if (view === undefined || view.label !== options.label || view.lineage === identity?.lineage) return false;
-  // After a takeover, `replaced` holds the key of the old group. After a recovery, `former` lists its servers.
   if (view.phase === 'member' && memory.replaced?.includes(groupKey(view) ?? '') === true) return true;
   // A server with a third lineage comes from a separate recovery or restore. Neither group supersedes the other.
   const isOfFormerGroup = view.lineage === undefined || view.lineage === identity?.formerLineage;
@@ -41,19 +40,15 @@ export function supersedes(
  * staging must not stop production. So the keys are compared where possible. If a key is missing or provisional,
  * this returns true and leaves the decision to the server ids.
  */
-function mayBeFormerStore({ formerStore, formerLineage = '' }: ServerIdentity, view: GroupFacts): boolean {
+function mayBeFormerStore(identity: ServerIdentity, view: GroupFacts): boolean {
+  const { formerStore } = identity;
   const key = groupKey(view);
   if (formerStore === undefined || key === undefined || view.groupId?.state === 'assigned') return true;
   // A key has the form `ID+LINEAGE`. Recovering the group `a+1` gives `b.a-1+2`, where `.a-1` is the successor mark.
   // Recovering that group gives `c.b-2+3`.
   if (isReading({ value: formerStore.slice(0, formerStore.indexOf('+')) })) return true;
-  // A recovered group's id names its predecessor, so a second recovery still fences the servers of the first group.
-  if (formerStore === key || formerStore.includes(`${successorMark(key)}+`)) return true;
-  // After three recoveries in a row, `formerStore` no longer names the first group, although `formerLineage` may still
-  // be that group's lineage. If `formerStore` has that lineage neither as its own nor in its mark, compare only
-  // lineages.
-  const namesFormerLineage = formerStore.endsWith(`+${formerLineage}`) || formerStore.includes(`-${formerLineage}+`);
-  return !namesFormerLineage && (view.lineage ?? '') === formerLineage;
+  // 0.10.0 stores no ancestors. But a recovered group's id names its predecessor, which covers a second recovery.
+  return descendsFrom(identity, view) || formerStore === key || formerStore.includes(`${successorMark(key)}+`);
 }
 
 /** The invited peers that belong to another group, except those whose group has already been replaced. */
@@ -75,17 +70,22 @@ export function hasQuorum({ leaderlessMs = 0 }: GroupFacts): boolean {
   return leaderlessMs < noQuorumMs;
 }
 
-/** Whether `a` was restored or recovered and has a quorum, so that it may be the successor of `b`. */
-export function maySucceed(a: GroupFacts, b: GroupFacts): boolean {
-  return a.lineage !== undefined && a.lineage !== b.lineage && hasQuorum(a);
+/** Whether the two groups have an ancestor in common, or may have one because a backup has not named its group. */
+function mayBeRelated(a: GroupFacts, b: GroupFacts): boolean {
+  const isUnknown = ({ lineage, ancestors }: GroupFacts): boolean => lineage !== undefined && ancestors === undefined;
+  return isUnknown(a) || isUnknown(b) || b.ancestors?.some((key) => a.ancestors?.includes(key)) === true;
 }
 
-/**
- * Whether `a` has data, a quorum and at least three voters, and has the same lineage as `b`. Such a group is never
- * fenced by `b`.
- */
-function isEstablished(a: GroupFacts, b: GroupFacts): boolean {
-  return hasData(a) && hasQuorum(a) && a.voters.length >= 3 && a.lineage === b.lineage;
+/** Whether `a` was restored or recovered and has a quorum, so that it may be meant to take the place of `b`. */
+export function maySucceed(a: GroupFacts, b: GroupFacts): boolean {
+  if (a.lineage === undefined || a.lineage === b.lineage || !hasQuorum(a)) return false;
+  const hasLost = a.defeats?.includes(`${a.lineage}<${groupKey(b)}`) === true;
+  return !hasLost && (descendsFrom(a, b) || mayBeRelated(a, b));
+}
+
+/** Whether a group has data, a quorum and at least three voters. Such a group is never fenced. */
+function isEstablished(group: GroupFacts): boolean {
+  return hasData(group) && hasQuorum(group) && group.voters.length >= 3;
 }
 
 /** The reasons why group `a` wins against group `b`. The first that holds for only one of them decides. */
@@ -128,6 +128,7 @@ export function strongest(state: GroupState, peers: readonly KnownPeer[]): Known
 
 /** Returns a server of the group that fences this server's group, or undefined if this group may serve. */
 export function rivalOf(state: GroupState, own: GroupFacts): KnownPeer | undefined {
+  if (isEstablished(own)) return undefined;
   const foreignServers = foreignServersOf(state);
   const groupOf = ({ facts }: KnownPeer): string | undefined => facts.view?.groupId?.value;
   const responding = new Set(foreignServers.filter(({ reach }) => reach === 'answers').map(groupOf));
@@ -135,7 +136,7 @@ export function rivalOf(state: GroupState, own: GroupFacts): KnownPeer | undefin
     // Ignore a silent server if others of its group respond. Its stale facts may make the group look too strong.
     if (peer.reach !== 'answers' && responding.has(groupOf(peer))) return false;
     const view = viewNow(state, peer);
-    return !isEstablished(own, view) && compareGroups(view, own) < 0;
+    return !descendsFrom(own, view) && !descendsFrom(view, own) && compareGroups(view, own) < 0;
   });
   return strongest(state, stronger);
 }

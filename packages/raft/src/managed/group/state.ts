@@ -19,7 +19,7 @@
 // | The server is                            | Field or rule | Until                                 | File          |
 // | ---------------------------------------- | ------------- | ------------------------------------- | ------------- |
 // | fenced, as a clone of a running server   | `original`    | its process ends                      | `copies.ts`   |
-// | fenced, because its group was replaced   | `gaveWay`     | its directory gets another lineage    | `takeover.ts` |
+// | fenced, because its group was replaced   | `gaveWay`     | its directory gets another lineage    | `descent.ts`  |
 // | fenced by a stronger group of its name   | `rivalOf`     | that group is weaker, or is forgotten | `rivals.ts`   |
 // | removed by an operator                   | `isRemoved`   | it is added again                     | `machine.ts`  |
 // | quarantined, because its replica differs | `isAside`     | its replica equals the majority's     | `../check/`   |
@@ -88,6 +88,8 @@ export interface RunningServer {
 export interface Surroundings {
   /** Addresses that belong to the cluster, according to the seeds, the cluster membership or a list of servers. */
   readonly contacts: readonly string[];
+  /** The contacts that the operator has named in `--join`, a cluster file or `servers`, and not merely the membership. */
+  readonly seeds?: readonly string[];
   /** The host names of some seeds are still being resolved, so `contacts` is incomplete. */
   readonly isLookingUp?: boolean | undefined;
   /** The addresses at which the servers of the configuration were last reached. */
@@ -111,6 +113,8 @@ export interface ServerIdentity {
   readonly formerLineage?: string | undefined;
   /** The id under which clients knew the former group. It lets them recognize the new group as its successor. */
   readonly formerStore?: string | undefined;
+  /** If this server was restored, recovered or forked alone: the group's ancestors (`GroupMemory.ancestors`). */
+  readonly ancestors?: readonly string[] | undefined;
 }
 
 /** What this server knows about the server at one address, and the state of its polling of that address. */
@@ -226,8 +230,6 @@ export interface GroupState {
   isRemoved: boolean;
   /** Set as soon as this server learns that its group was replaced. `memory.gaveWay` follows once that is on disk. */
   gaveWay: Replacement | undefined;
-  /** On a restored or recovered server: since when its group has been losing to a group that works (takeover.ts). */
-  losingSince?: Millis | undefined;
   /** The effects that the current step has produced so far. */
   effects: GroupEffect[];
 }
