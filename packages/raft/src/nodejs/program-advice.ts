@@ -165,7 +165,7 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
 
     for (const { node } of server.manager.strangers().filter((one) => !reportedPeers.has(one.node))) {
       reportedPeers.add(node);
-      const refused = `${node} has another group than the directory ${dataDir}, so it is refused.`;
+      const refused = `${node} has another group than the directory ${dataDir}, so it is refused. Both may hold writes. Correct the option servers, or stop one side and move its directories away.`;
       const advice = otherGroupError(server, dataDir)?.hint ?? refused;
       logger.log('warn', 'raft.other-group', { group, server: node, hint: advice });
     }
