@@ -197,9 +197,16 @@ export class Operator {
   async followAdvice(needed: readonly string[] = [...this.acknowledged]): Promise<void> {
     const { platform } = this;
     const advised = new Set<string>();
+    // A server whose seeds don't lead to the restored group only warns. The operator knows which side is the old one.
+    const adviceAt = (node: string) => {
+      const { keeper } = platform.host(node);
+      const own = keeper.ancestry.at(-1) ?? '';
+      const isOld = keeper.strangers().some(({ view }) => !view?.isUnchecked && view?.ancestors?.includes(own));
+      return keeper.conflict()?.advice ?? (isOld ? ({ action: 'set-aside', node } as const) : []);
+    };
     const advice = () =>
       this.shuffled(this.nodes)
-        .flatMap((name) => (platform.isRunning(name) ? (platform.host(name).keeper.conflict()?.advice ?? []) : []))
+        .flatMap((name) => (platform.isRunning(name) ? adviceAt(name) : []))
         .find(({ action }) => action !== 'wait');
     const isHome = (): boolean => this.nodes.every((name) => platform.isRunning(name) && platform.host(name).isReady());
     for (;;) {
