@@ -199,13 +199,14 @@ export async function openKvRole(
 export function offlineStore(): OfflineState {
   const machine = new KvMachine();
   // A restored state may lack the latest revisions, which lock holders may still be using as fencing tokens. `rewrite`
-  // skips past them, so that new tokens are greater.
+  // skips past them, so that new tokens are greater. It may also lack the locks themselves, so their leases must end.
   return {
     stateMachine: new LimitedState({ machine, table: kvConfig }),
     level: () => machine.level,
     raiseLevel: (level) => machine.raiseLevel(level),
     rewrite() {
       skipLostRevisions(machine.state.store, Date.now());
+      machine.state.leases.retire();
       machine.raiseLevel(skipLevel);
     },
   };

@@ -5,6 +5,9 @@
 //
 // A "key lease" is a lease that a put with a time to live creates for its own key. Its id is marked, so that the
 // servers can remove the lease early once the key is gone (lease-releaser.ts).
+//
+// A "retired" lease dates from before a restore or a recovery. The servers refuse to renew it (service.ts), which tells
+// its holder that the lock is lost. It still runs for its time to live, because the holder may be cut off.
 import type { Random } from '@grp/core';
 import type { KvConfig } from './config.ts';
 import { kvError } from './errors.ts';
@@ -16,11 +19,17 @@ export interface Lease {
   readonly ttl: number;
   /**
    * How often the lease has been renewed. An expiry carries the count that the leader saw, and is ignored if a renewal
-   * has been applied in the meantime.
+   * has been applied in the meantime. The count also marks a retired lease (see `retiredRenewals`).
    */
   renewals: number;
   readonly keys: Set<string>;
 }
+
+/**
+ * A lease is retired if its count of renewals is at least this, which counting never reaches. The mark is part of the
+ * count so that servers of 0.10.0, which don't know it, preserve it and write the same snapshots.
+ */
+const retiredRenewals = 2 ** 52;
 
 /** The leases of the store, by id. */
 export class Leases {
@@ -69,6 +78,20 @@ export class Leases {
 
   remove(id: bigint): void {
     this.#byId.delete(id);
+  }
+
+  /**
+   * Retires the leases, just before the state is written as the first snapshot of a new Raft group. Never call this on
+   * a running replica. A key lease that was never renewed has no holder, and is left alone so that it can be released.
+   */
+  retire(): void {
+    for (const lease of this.#byId.values()) {
+      if (lease.renewals > 0 || !isKeyLease(lease.id)) lease.renewals = retiredRenewals;
+    }
+  }
+
+  isRetired(id: bigint): boolean {
+    return (this.#byId.get(id)?.renewals ?? 0) >= retiredRenewals;
   }
 
   /** Moves a key from one lease to another. The id 0 stands for no lease. */

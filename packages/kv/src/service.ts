@@ -58,6 +58,7 @@ import type { KvMachine } from './kv-machine.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 import { LeaseReleaser } from './lease-releaser.ts';
 import { newLeaseId } from './leases.ts';
+import type { Command } from './log-messages.ts';
 import { keyValueOf, readRange } from './reads.ts';
 import { RetryingLog } from './retrying-log.ts';
 import { kvServiceConfig, type KvServiceConfig } from './config.ts';
@@ -218,6 +219,9 @@ export class KvService implements KvBackend {
     if (asked.case === 'txn' && isReadOnly(asked.value)) {
       return (await this.#readOnlyTxn(asked.value, { signal, timeoutMs })) as Carried<Request>;
     }
+    if (this.#renewsRetiredLease(asked)) {
+      return { revision: this.revision, value: { ID: asked.value.ID, TTL: 0n } } as Carried<Request>;
+    }
 
     // A lease id of 0 asks the server to choose one. That must happen here, because replicas must not use randomness.
     const needsLeaseId = asked.case === 'leaseGrant' && asked.value.ID === 0n;
@@ -243,7 +247,26 @@ export class KvService implements KvBackend {
     // A small batch costs less to refuse in the log than the stand-in for a transaction would.
     const checked =
       commands.length > smallRequestBytes ? await this.#txnGuard.replaceOversized(commands, options) : commands;
-    return this.#retryingLog.propose(checked, options, { hasCallersId: true });
+    return this.#retryingLog.propose(this.#withoutRetiredLeases(checked), options, { hasCallersId: true });
+  }
+
+  /**
+   * Whether the request renews a lease from before a restore, and so must be answered with a TTL of 0. It is refused
+   * before it reaches the log, because a replica of 0.10.0 would apply it, and all replicas must apply an entry alike.
+   */
+  #renewsRetiredLease(request: Command['request'] | undefined): request is CommandRequest & { case: 'leaseKeepAlive' } {
+    return request?.case === 'leaseKeepAlive' && this.#machine.state.leases.isRetired(request.value.ID);
+  }
+
+  /** Replaces each renewal of a retired lease with one of lease 0, which never exists and so gets a TTL of 0. */
+  #withoutRetiredLeases(batch: Uint8Array): Uint8Array {
+    const isRefused = (command: Uint8Array): boolean =>
+      codec.isRenewal(command) && this.#renewsRetiredLease(codec.decodeCommand(command)?.request);
+    const commands = codec.commandsOfBatch(batch) ?? [];
+    if (!commands.some(isRefused)) return batch;
+    const standIn = codec.encodeCommand({ case: 'leaseKeepAlive', value: { ID: 0n } });
+    const replaced = commands.map((command) => (isRefused(command) ? standIn : command));
+    return codec.encodeBatch(replaced, codec.requestIdOf(batch));
   }
 
   /**

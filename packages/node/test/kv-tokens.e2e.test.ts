@@ -20,7 +20,7 @@ async function tokenOf(kv: Kv, count = 1): Promise<number> {
   return count > 1 ? tokenOf(kv, count - 1) : lock.token;
 }
 
-test('after a restore and after a recovery, tokens are greater than the lost ones', async () => {
+test('after a restore and after a recovery, tokens are greater than the lost ones, and leases are not renewed', async () => {
   const folder = await temporaryFolder();
   const [port = 0] = await freePorts(1, 10);
   const [first, restored, survivor, file] = ['first', 'restored', 'survivor', 'backup'].map((name) =>
@@ -28,6 +28,9 @@ test('after a restore and after a recovery, tokens are greater than the lost one
   ) as [string, string, string, string];
   let kv = await open(port, first);
   await kv.put('colour', 'blue');
+  const grant = async (ID: bigint) => kv.backend.execute({ case: 'leaseGrant', value: { ID, TTL: 600n } });
+  const refused = { code: 'KV_LEASE_NOT_FOUND' };
+  await grant(1n);
   await expect
     .poll(async () => {
       const backup = await fetch(`http://127.0.0.1:${port + 7}/v1/raft/backup?group=kv`);
@@ -43,9 +46,13 @@ test('after a restore and after a recovery, tokens are greater than the lost one
   expect(await tokenOf(kv)).toBeGreaterThan(lost);
   await expect(kv.watch('colour', { fromRevision: lost }).next()).rejects.toMatchObject({ code: 'KV_COMPACTED' });
   await kv.put('size', 'large');
+  await expect(kv.renewLease(1n)).rejects.toMatchObject(refused);
+  await grant(2n);
   await kv.close();
   await cp(restored, survivor, { recursive: true });
   kv = await open(port, restored);
+  await expect(kv.renewLease(1n), 'also after a restart').rejects.toMatchObject(refused);
+  expect(await kv.renewLease(2n)).toBe(600);
   const lostAgain = await tokenOf(kv, 5);
   await kv.close();
 
@@ -53,6 +60,7 @@ test('after a restore and after a recovery, tokens are greater than the lost one
   const { firstIndex, lastIndex, snapshotIndex } = await readRaftLog(survivor);
   expect([firstIndex, lastIndex], 'new servers get the snapshot').toEqual([snapshotIndex + 1, snapshotIndex]);
   kv = await open(port, survivor);
+  await expect(kv.renewLease(2n)).rejects.toMatchObject(refused);
   const token = await tokenOf(kv);
   expect([token > lostAgain, Number.isSafeInteger(token)]).toEqual([true, true]);
   expect(await kv.list({ prefix: '' })).toMatchObject([{ value: 'blue', revision: 2 }, { value: 'large' }]);

@@ -416,7 +416,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
 
   /**
    * Renews a lease, and returns its time to live in seconds.
-   * @throws GrpError KV_LEASE_NOT_FOUND
+   * @throws GrpError KV_LEASE_NOT_FOUND, also for a lease from before a restore or a recovery
    */
   renewLease(id: bigint, options: ReadOptions = {}): Promise<number> {
     return this.#calls.run('kv.renewLease', options, async () => {

@@ -216,7 +216,7 @@ export function leaseCalls({ service }: CallParts): Readonly<Record<string, Unar
   };
 }
 
-/** Handles one message of a `LeaseKeepAlive` stream. A TTL of 0 in the response means that the lease does not exist. */
+/** Handles one message of a `LeaseKeepAlive` stream. A TTL of 0 in the response means that the lease is lost. */
 export async function renewLease({ service }: CallParts, bytes: Uint8Array): Promise<Response> {
   const request = decode(kv.LeaseKeepAliveRequest, bytes);
   const { revision, value } = await service.execute({ case: 'leaseKeepAlive', value: request });
