@@ -25,8 +25,8 @@ const stalled: Note = [
 /** The events that the clients of chat, dfs, kv and raft share, without the prefix. */
 const clientNotes: Readonly<Record<string, Note>> = {
   'client-other-store': [
-    'An address that a server advertised leads to a different store, so the client sends no requests there.',
-    'Nothing behind a tunnel, or just after a restore. If it lasts after a restore, give the client an address of the restored store.',
+    'An address leads to a different store, so the client sends no requests there.',
+    "Nothing behind a tunnel, or just after a restore. Otherwise, check the client's addresses. If it lasts after a restore, stop the old servers, and give the client an address of the restored store.",
   ],
   'client-slow-server': [
     'The client has switched away from a slow server.',

@@ -141,7 +141,7 @@ test('a watch waits for a sequence that the room has not reached, and takes a de
   await expect.poll(() => seen).toEqual(['next 1', 'last 0']);
 });
 
-test('a watch leaves a learnt server that still runs, when the given address has a restored chat', async () => {
+test('a watch leaves a learnt server that is fenced, when the given address has a restored chat', async () => {
   const [given = '', learnt = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const serve = async (bind: string, machine: ChatMachine, storeName: string) => {
     const log = Object.assign(new LocalLog(machine), {
@@ -167,10 +167,10 @@ test('a watch leaves a learnt server that still runs, when the given address has
 
   restored.restore(Buffer.concat([...original.snapshot()]), { isFirst: true, isLast: true });
   await serve(given, restored, 'a+0000abcd');
+  remaining.log.storeName = () => '?a+';
   remaining.log.propose = () =>
     Promise.reject(new GrpError({ code: 'RAFT_NO_LEADER', kind: 'no-quorum', message: 'No server leads.' }));
   let next: string | undefined;
   void watch.next().then(({ value }) => (next = value?.text));
-  // A busy client asks for the name of the chat once a second.
   await expect.poll(async () => (await client.send('general', 'restored'), next)).toBe('restored');
 });

@@ -6,13 +6,13 @@
 // before the id. If the server has no store yet, the name is ''.
 //
 // A client has "given" addresses, which the program passed to it, and "learnt" addresses, which servers advertised. The
-// given addresses define the store: the client adopts the id that they report, and requires it of learnt addresses. The
-// rules for that are in `StoreIdentity` (store-identity.ts), which does no I/O.
+// client takes its id from a given address, and then requires it at every address. The rules for that, and for a change
+// of store, are in `StoreIdentity` (store-identity.ts), which does no I/O.
 //
 // This file adds the warnings and the probes. A probe asks servers for the name of their store, and changes nothing on
 // them. The client's own traffic starts the probes:
-// - After a learnt address has turned out to belong to another store, the client probes all addresses, to see whether
-//   its own store still exists.
+// - After an address has turned out to belong to another store, the client probes all addresses, to see whether its
+//   own store still exists. Only this probe can move the client to another store.
 // - While the client has no final store id, as in a group that is still being founded, it probes all addresses with
 //   exponential backoff.
 // - Otherwise, it probes the given addresses at most every 30 s, and warns if they lead to another store.
@@ -26,14 +26,11 @@ import type { AnyLogger } from './logger.ts';
 import type { Clock, Millis } from './ports.ts';
 import { isExpectedStore, StoreIdentity, type KnownStore, type StoreName } from './store-identity.ts';
 
-/** The minimum pause between probes while a learnt address belongs to another store. */
+/** The minimum pause between probes while an address belongs to another store. */
 const urgentPauseMs: Millis = 250;
 /** The minimum pause between routine probes. */
 const routinePauseMs: Millis = 30_000;
-/**
- * The same warning is given at most once in this interval. If the given addresses lead to two different stores, the
- * client can switch between them on every request, and would otherwise flood the log.
- */
+/** The same warning is given at most once in this interval, although probes can be much more frequent. */
 const sameWarningMs: Millis = 60_000;
 /** How many different warnings `#warnedAt` remembers before it is cleared. */
 const warningsMax = 16;
@@ -95,28 +92,15 @@ export class ClientStore extends StoreIdentity {
     return this.#ports.ownStore?.() ?? super.id;
   }
 
-  /** Returns the store id that this server must have, or undefined if any id is acceptable. */
-  override expectedAt(server: string): string | undefined {
-    return this.#ports.ownStore?.() ?? super.expectedAt(server);
-  }
-
   /**
-   * Records the store name that a server has reported. If that makes the client leave its store, this warns and calls
-   * `onChange`. If a learnt address names another store, the client keeps its own and probes.
+   * Records the store name that a server has reported. If it names another store, the client keeps its own and probes.
    * @param name undefined if the server has not named its store, and '' if the server has no store yet
    */
-  override record(server: string, name: StoreName | undefined, isGiven: boolean = this.given.includes(server)): void {
+  override record(server: string, name: StoreName | undefined, isGiven?: boolean): void {
     if (name === undefined || this.isOfNode) return;
-    const { id: former = '', generation } = this;
     this.#probedAt ??= this.#ports.clock.now();
-
     super.record(server, name, isGiven);
-    // `generation` counts how often the client's store has been replaced.
-    if (this.generation !== generation) {
-      this.#foundingPauseMs = urgentPauseMs;
-      this.#warn('client-store-changed', storeWarning('STORE_CHANGED', { context: { server, name, former } }));
-      this.#ports.onChange(server);
-    } else if (!isGiven && name !== '' && !isExpectedStore(name, this.id)) this.refused();
+    if (name !== '' && !isExpectedStore(name, this.id)) this.refused();
   }
 
   /** Call this when a server has responded. It starts a probe if one is due. */
@@ -126,8 +110,8 @@ export class ClientStore extends StoreIdentity {
   }
 
   /**
-   * Call this when a learnt address belongs to another store. That store may have replaced the client's, so this starts
-   * a probe unless one is running or has just ended.
+   * Call this when an address belongs to another store. That store may have replaced the client's, so this starts a
+   * probe unless one is running or has just ended.
    */
   refused(): void {
     this.#probeIfDue(urgentPauseMs, { wasRefused: true });
@@ -170,10 +154,12 @@ export class ClientStore extends StoreIdentity {
     // If the id has changed during the probe, the results may be stale.
     if (this.#isCancelled || this.id !== id) return;
 
-    // `nextStore` picks a store only if the client has no final id yet, or no server still serves that id. Record its
-    // choice as if a given address had named it, because a learnt address could not introduce a new id.
-    const next = this.nextStore(results);
-    if (next !== undefined) this.record(next.server, next.name, /* isGiven */ true);
+    const next = asksAll ? this.nextStore(results) : undefined;
+    if (next !== undefined) this.adopt(next.name);
+    if (next !== undefined && id !== undefined) {
+      this.#warn('client-store-changed', storeWarning('STORE_CHANGED', { context: { ...next, former: id } }));
+      this.#ports.onChange(next.server);
+    }
 
     const other = this.otherGiven(results);
     if (other !== undefined) {
@@ -220,6 +206,6 @@ const storeWarning = defineErrors({
   STORES_DIFFER: {
     kind: 'conflict',
     message: 'The given address $server leads to another store, $name. This client still uses the store $own.',
-    hint: 'To move the client, restart it or stop its present store. Otherwise, correct the address.',
+    hint: "Correct the address. To move the client instead, restart it with only the other store's addresses.",
   },
 });

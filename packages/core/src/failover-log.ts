@@ -10,7 +10,7 @@ const intervalMs: Millis = 5_000;
 const otherStoreIntervalMs: Millis = 600_000;
 
 const otherStoreHint =
-  'The client sends no requests there. This is normal behind a tunnel, and for a moment after a restore. If the store was restored, one of the given addresses must reach it.';
+  'The client sends no requests there. This is normal behind a tunnel, and for a moment after a restore. Otherwise, check the given addresses: after a restore, one of them must reach the restored store.';
 
 const slowHint =
   'Later requests go to another server. Check the network and the load of this one. If all servers are named in turn, check those of the client.';
@@ -58,7 +58,7 @@ export class FailoverLog {
     this.#log('warn', 'client-slow-server', { server, waitedMs: Math.round(waitedMs), hint: slowHint });
   };
 
-  /** Logs that an address which a server advertised leads to a different store from the client's. */
+  /** Logs that an address leads to a different store from the client's. */
   otherStore(server: string): void {
     this.#log('warn', 'client-other-store', { server, hint: otherStoreHint }, otherStoreIntervalMs);
   }

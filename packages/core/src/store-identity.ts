@@ -1,13 +1,13 @@
 // Decides which servers belong to a client's "store", the Raft group that holds its data. The clients of kv, dfs, raft
 // and chat share these rules, through `ClientStore` (client-store.ts).
 //
-// A client has "given" addresses, which the program passed to it, and "learnt" addresses, which servers advertised. A
-// learnt address can lead to the wrong store. For example, a node behind an SSH tunnel advertises 127.0.0.1:7953, but
-// on the client's machine an unrelated node listens on that port, and would acknowledge the client's writes.
+// A client has "given" addresses, which the program passed to it, and "learnt" addresses, which servers advertised.
+// Either kind can lead to the wrong store, which would acknowledge the client's writes. For example, a trial node may
+// run at the address of a retired server. Or a node behind an SSH tunnel advertises 127.0.0.1:7953, but on the client's
+// machine an unrelated node listens on that port.
 //
-// So the given addresses define the store. The client remembers the store id that a given address named last, and its
-// requests have no effect at a learnt address with a different id. There is one exception: once no known address serves
-// the client's store any more, the client follows a group that was recovered from that store.
+// So the client takes the first store id that a given address reports, and from then on requires it at every address.
+// It changes stores only if no address serves its own any more (see `nextStore`).
 //
 // See docs/adr/0037-a-client-knows-its-store.md.
 
@@ -93,27 +93,40 @@ interface Found {
 
 const isServing = ({ name }: Found): boolean => isStoreName(name) && isFinalName(name);
 
+/** Whether the store was restored, recovered or forked. The id of any other store has nothing after the `+`. */
+const hasLineage = ({ name }: Found): boolean => /\+./.test(name);
+
 /** The state of a `StoreIdentity` as plain data, which can be passed to another thread. */
 export interface KnownStore {
-  /** The addresses that the program gave. They define the store, so they are never refused. */
-  readonly given: readonly string[];
+  /**
+   * The addresses that the program gave. A nested list holds alternatives of which only one needs to work, such as the
+   * default ports of a host that was given without a port.
+   */
+  readonly given: readonly (string | readonly string[])[];
   readonly id?: string | undefined;
 }
 
 /** Tracks the store id of one client, based on the names that servers report. */
 export class StoreIdentity {
+  /** The given addresses, including all alternatives. */
   readonly given: readonly string[];
+  readonly #entries: KnownStore['given'];
   #id: string | undefined;
   /** The provisional name that a given address has reported, while the client is waiting for it to become final. */
   #provisional: StoreName | undefined;
   #generation = 0;
 
   constructor({ given, id }: KnownStore) {
-    this.given = [...new Set(given)];
+    this.given = [...new Set(given.flat())];
+    this.#entries = given;
     this.#id = id;
   }
 
-  /** The store id. It is undefined while no final id is known, and the client then accepts every server. */
+  get known(): KnownStore {
+    return { given: this.#entries, id: this.id };
+  }
+
+  /** The id that every server must have. While no final id is known, it is undefined and any server is accepted. */
   get id(): string | undefined {
     return this.#id;
   }
@@ -126,52 +139,48 @@ export class StoreIdentity {
     return this.#generation;
   }
 
-  /** Returns the id that the server at this address must have, or undefined if any id is acceptable. */
-  expectedAt(server: string): string | undefined {
-    return this.#id === undefined || this.given.includes(server) ? undefined : this.#id;
-  }
-
   /**
-   * Records the name that a server has reported. Only a given address can introduce a new id, but any server can
-   * confirm that the provisional id has become final. A server that names no store changes nothing, because it may be
-   * starting.
+   * Records the name that a server has reported, which matters only while the client has no id. Only a given address
+   * can introduce an id, but any server can confirm that the provisional id has become final. A server that names no
+   * store changes nothing, because it may be starting.
    */
   record(server: string, name: StoreName | undefined, isGiven: boolean = this.given.includes(server)): void {
-    if (typeof name !== 'string' || !isStoreName(name)) return;
+    if (this.#id !== undefined || typeof name !== 'string' || !isStoreName(name)) return;
     if (!isGiven && storeName(name, false) !== this.#provisional) return;
-    if (this.#id !== undefined && isExpectedStore(name, this.#id)) return;
-
-    // Don't switch back if a server of the group from before a recovery has returned. It is fenced, which is why its
-    // name is provisional.
-    if (this.#id !== undefined && !isFinalName(name) && isSuccessor(this.#id, name.slice(1))) return;
-
-    if (this.#id !== undefined) this.#generation++;
     // The servers of a new group may still disagree about its id, so a provisional id cannot be required of them.
-    [this.#id, this.#provisional] = isFinalName(name) ? [name, undefined] : [undefined, name];
+    if (isFinalName(name)) this.#id = name;
+    else this.#provisional = name;
+  }
+
+  /** Takes the store that `nextStore` has chosen. */
+  protected adopt(id: string): void {
+    if (this.#id !== undefined) this.#generation++;
+    this.#id = id;
   }
 
   /**
-   * Given the results of a probe, returns the store to switch to, or undefined to keep the current store.
+   * Given the results of a probe of all addresses, returns the store to switch to, or undefined to stay.
    *
    * A client without an id takes the final form of its provisional id, or else a store that a given address serves.
    *
-   * A probe never moves a client away from a store that is still serving. For example, a load balancer may lead to an
-   * empty store by mistake, while the real store responds at a learnt address. If the client's store is gone, the
-   * client takes a store found at a learnt address, provided that a given address also serves that store, or that it
-   * was recovered from the client's store.
+   * Any other client stays with its store while any address serves it. If none does, the store may only be restarting,
+   * so the client takes nothing but a store that looks like its replacement:
+   * 1. A store that was recovered from the client's, at any address.
+   * 2. A store with a lineage at a given address. The id of a restored store does not say which store it came from.
+   * 3. A store to which all given addresses lead, such as a developer's server whose directory was emptied.
    */
   nextStore(found: readonly Found[]): Found | undefined {
     const id = this.#id;
     const serving = found.filter(isServing);
     const atGiven = serving.filter(({ server }) => this.given.includes(server));
-    const isAtGiven = ({ name }: Found): boolean => atGiven.some((one) => one.name === name);
-    if (id === undefined) {
-      return serving.find(({ name }) => storeName(name, false) === this.#provisional) ?? serving.find(isAtGiven);
-    }
+    if (id === undefined) return serving.find(({ name }) => storeName(name, false) === this.#provisional) ?? atGiven[0];
     if (serving.some(({ name }) => name === id)) return undefined;
 
-    const atLearnt = serving.filter((one) => !atGiven.includes(one));
-    return atLearnt.find(isAtGiven) ?? atLearnt.find(({ name }) => isSuccessor(name, id));
+    const isAtAllGiven = ({ name }: Found): boolean => {
+      const servers = found.filter((one) => isExpectedStore(one.name, name)).map(({ server }) => server);
+      return this.#entries.every((entry) => [entry].flat().some((server) => servers.includes(server)));
+    };
+    return serving.find(({ name }) => isSuccessor(name, id)) ?? atGiven.find(hasLineage) ?? atGiven.find(isAtAllGiven);
   }
 
   /** Returns a given address that serves a different store from the client's, if the probe has found one. */
@@ -182,5 +191,5 @@ export class StoreIdentity {
 
 /** Returns the explanation for a request that was refused because the server belongs to a different store. */
 export function otherStoreProblem(server: string): string {
-  return `${server} does not belong to the store at the given addresses`;
+  return `${server} does not belong to the store that this client uses`;
 }

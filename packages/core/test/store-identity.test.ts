@@ -19,14 +19,14 @@ test.each<[string, string | undefined, string | undefined, boolean]>([
 });
 
 describe('the store of a client', () => {
-  test('is what a given address names, and is demanded only of learnt ones', () => {
+  test('is what a given address names first', () => {
     const store = new StoreIdentity({ given: [given] });
     store.record(learnt, 'b+');
-    expect(store.expectedAt(learnt)).toBeUndefined();
+    expect(store.id).toBeUndefined();
 
     store.record(given, 'a+');
     store.record(learnt, 'b+');
-    expect([store.expectedAt(given), store.expectedAt(learnt), store.generation]).toEqual([undefined, 'a+', 0]);
+    expect([store.id, store.generation]).toEqual(['a+', 0]);
   });
 
   test('is known when a learnt server confirms the id that was not final at a given one', () => {
@@ -39,18 +39,39 @@ describe('the store of a client', () => {
     expect([store.id, store.generation]).toEqual(['a+', 0]);
   });
 
-  test.each<[string, string | undefined, string | undefined, number]>([
-    ['stays if it names the same', 'a+', 'a+', 0],
-    ['stays if it does not know that the id is final', '?a+', 'a+', 0],
-    ['stays if it has no group yet', '', 'a+', 0],
-    ['stays if it has an earlier release', undefined, 'a+', 0],
-    ['stays if the name would break a header', 'b\r\n', 'a+', 0],
-    ['follows a restore', 'a+0000abcd', 'a+0000abcd', 1],
-    ['is unknown while a new group agrees on its id', '?b+', undefined, 1],
-  ])('after the next response of a given address, %s', (_, name, id, generation) => {
+  test.each(['a+', '?a+', '', undefined, 'b+', '?b+', 'b+0000abcd'])('stays if a given address names %j', (name) => {
     const store = new StoreIdentity({ given: [given], id: 'a+' });
     store.record(given, name);
-    expect([store.id, store.generation]).toEqual([id, generation]);
+    expect([store.id, store.generation]).toEqual(['a+', 0]);
+  });
+
+  test('is never a name that would break a header', () => {
+    const store = new StoreIdentity({ given: [given] });
+    store.record(given, 'b\r\n');
+    expect(store.id).toBeUndefined();
+  });
+
+  // The names are those at two given addresses, and at a learnt one. A silent address has the empty name.
+  test.each<[string, string[], string | undefined]>([
+    ['stays beside a trial node', ['b+', 'a+', ''], undefined],
+    ['stays beside a rehearsal', ['b+1', '', 'a+'], undefined],
+    ['stays while only a learnt address serves it', ['b+', 'b+', 'a+'], undefined],
+    ['stays beside a trial node while all its servers restart', ['b+', '', ''], undefined],
+    ['stays if the given addresses lead to two other stores', ['b+', 'c+', 'b+'], undefined],
+    ['stays until its replacement serves', ['?b+1', '?b+1', ''], undefined],
+    ['follows a restore at one given address', ['c+', 'b+1', '?a+'], 'b+1'],
+    ['follows a new store at all given addresses', ['b+', '?b+', ''], 'b+'],
+    ['prefers its recovered group to a rehearsal', ['c+1', '', 'b.a-+2'], 'b.a-+2'],
+  ])('%s', (_, names, next) => {
+    const servers = [given, 'other:1', learnt];
+    const store = new StoreIdentity({ given: servers.slice(0, 2), id: 'a+' });
+    expect(store.nextStore(servers.map((server, at) => ({ server, name: names[at] ?? '' })))?.name).toBe(next);
+  });
+
+  test('follows an emptied server at one of the default ports of its host', () => {
+    const store = new StoreIdentity({ given: [['host:443', 'host:7951']], id: 'a+' });
+    const emptied = { server: 'host:7951', name: 'b+' };
+    expect(store.nextStore([{ server: 'host:443', name: '' }, emptied])).toBe(emptied);
   });
 });
 
@@ -80,6 +101,7 @@ describe('the probes of a client', () => {
     ['follow it beside a fenced server', 'a+', ['?a+', recovered], recovered, ['store-changed']],
     ['follow a second recovery', recovered, [undefined, 'c.b-1+2'], 'c.b-1+2', ['store-changed']],
     ['follow a restore that a given address names', 'a+', ['c+1', 'c+1'], 'c+1', ['store-changed']],
+    ['follow an emptied server', 'a+', ['c+'], 'c+', ['store-changed']],
     ['stay while the former group serves', 'a+', [undefined, recovered, 'a+'], 'a+', []],
     ['wait until the recovered group serves', 'a+', [undefined, `?${recovered}`], 'a+', []],
     ['do not follow a fork', 'a+', [undefined, 'c+1'], 'a+', []],

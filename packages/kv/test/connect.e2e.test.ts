@@ -54,7 +54,7 @@ test('requests without progress give one warning, which names the server and its
 });
 
 test('a host without a port is asked as it is, and then at the default port', () => {
-  expect(withDefaultPort(['b'])).toEqual({ servers: ['b', 'b:7953'], first: 'b' });
+  expect(withDefaultPort(['b'])).toEqual({ servers: ['b', 'b:7953'], first: 'b', store: { given: [['b', 'b:7953']] } });
   expect(withDefaultPort(['a:1', '[::1]:2'])).toEqual({ servers: ['a:1', '[::1]:2'] });
 });
 

@@ -5,7 +5,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { ChatClient } from '@grp/chat';
-import { systemClock, type Clock, type Logger } from '@grp/core';
+import type { Logger } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
 import { connectKv, type KvTransport } from '@grp/kv';
 import { httpTransport } from '@grp/kv/internal';
@@ -189,14 +189,32 @@ test.each(Object.entries<Store>(stores))(
 
     // Now the given address leads to the second store, as after a restore.
     closeTunnel = await openTunnel(given, learnt);
-    // A client does not ask for the store's id with each write. A chat client asks at most once a second.
-    let count = 0;
-    const eventsAfterWrite = () => client.write(`second${++count}`).then(() => logger.events());
-    await expect.poll(eventsAfterWrite, { timeout: 5_000 }).toContain(`${name}.client-store-changed`);
+    await client.write('second');
+    expect(logger.events()).toContain(`${name}.client-store-changed`);
     closeTunnel();
     await client.write('followed');
     expect(await direct.has('followed')).toBe(true);
     expect(JSON.stringify(logger.lines)).not.toMatch(/stray|password/);
+  },
+);
+
+test.each(Object.entries<Store>(stores))(
+  'the client of %s stays with its store when its given address leads to another one',
+  longWait,
+  async (name, store) => {
+    const [base = 0, trial = 0, given = 0] = await freePorts(3, 10);
+    const logger = recordingLogger();
+    await Promise.all([store.start(base), store.start(trial)]);
+    const closeTunnel = await openTunnel(given, base + store.offset);
+    const client = clientAt(store, given, logger);
+    await writeSome(client, 'first');
+
+    closeTunnel();
+    await openTunnel(given, trial + store.offset);
+    await writeSome(client, 'later');
+    const direct = clientAt(store, base + store.offset);
+    for (const key of ['later1', 'later2', 'later3']) expect(await direct.has(key)).toBe(true);
+    expect(logger.events()).not.toContain(`${name}.client-store-changed`);
   },
 );
 
@@ -256,46 +274,42 @@ test('the watches and the lease thread of kv do not use another store', longWait
   await watching.catch(() => {});
 });
 
-test('the watches of kv leave a store that still runs, and report that its revisions are gone', longWait, async () => {
-  const [first = 0, second = 0, given = 0] = await freePorts(3, 10);
-  await Promise.all([stores.kv.start(first), stores.kv.start(second)]);
-  const closeTunnel = await openTunnel(given, first + 7);
-  let skippedMs = 0;
-  const system = systemClock();
-  const clock: Clock = {
-    now: () => system.now() + skippedMs,
-    wallMs: () => system.wallMs(),
-    wakeAt: (at, wake) => system.wakeAt(at - skippedMs, wake),
-  };
-  // The first store becomes too busy for requests, but its streams continue.
-  let isBusy = false;
-  const http = httpTransport();
-  const transport: KvTransport = {
-    get: (...request) => http.get(...request),
-    post: (server, ...rest) =>
-      isBusy && server !== local(given) ? Promise.reject(new Error('busy')) : http.post(server, ...rest),
-  };
-  await using kv = connectKv({ servers: [local(given)], transport, clock });
-  for (let count = 0; count < 20; count++) await kv.put('colour', 'blue');
-  closeTunnel();
-  const revision = await kv.put('colour', 'green');
-  const watch = kv.watch('colour', { fromRevision: revision });
-  await watch.next();
-  const ended = watch.next().catch((cause: unknown) => cause);
+test(
+  'the watches of kv leave a store that no longer responds, and report that its revisions are gone',
+  longWait,
+  async () => {
+    const [first = 0, second = 0, given = 0] = await freePorts(3, 10);
+    await Promise.all([stores.kv.start(first), stores.kv.start(second)]);
+    const closeTunnel = await openTunnel(given, first + 7);
+    // The first store becomes too busy for requests, but its streams continue.
+    let isBusy = false;
+    const http = httpTransport();
+    const transport: KvTransport = {
+      get: (server, ...rest) =>
+        isBusy && server !== local(given) ? Promise.reject(new Error('busy')) : http.get(server, ...rest),
+      post: (server, ...rest) =>
+        isBusy && server !== local(given) ? Promise.reject(new Error('busy')) : http.post(server, ...rest),
+    };
+    await using kv = connectKv({ servers: [local(given)], transport });
+    for (let count = 0; count < 20; count++) await kv.put('colour', 'blue');
+    closeTunnel();
+    const revision = await kv.put('colour', 'green');
+    const watch = kv.watch('colour', { fromRevision: revision });
+    await watch.next();
+    const ended = watch.next().catch((cause: unknown) => cause);
 
-  await openTunnel(given, second + 7);
-  isBusy = true;
-  // The client asks for the status every 10 seconds.
-  skippedMs = 10_000;
-  await kv.put('colour', 'red');
-  const wentBack = { code: 'KV_COMPACTED', context: { wentBack: true } };
-  expect(await ended).toMatchObject(wentBack);
-  await expect(kv.watch('colour', { fromRevision: revision + 1 }).next()).rejects.toMatchObject(wentBack);
+    await openTunnel(given, second + 7);
+    isBusy = true;
+    await kv.put('colour', 'red');
+    const wentBack = { code: 'KV_COMPACTED', context: { wentBack: true } };
+    expect(await ended).toMatchObject(wentBack);
+    await expect(kv.watch('colour', { fromRevision: revision + 1 }).next()).rejects.toMatchObject(wentBack);
 
-  await using other = connectKv({ servers: [local(second + 7)] });
-  const written = await other.put('colour', 'yellow');
-  expect(await kv.watch('colour', { fromRevision: written }).next()).toMatchObject({ done: false });
-});
+    await using other = connectKv({ servers: [local(second + 7)] });
+    const written = await other.put('colour', 'yellow');
+    expect(await kv.watch('colour', { fromRevision: written }).next()).toMatchObject({ done: false });
+  },
+);
 
 test('a raft client does not use its session in a group that has replaced its own', longWait, async () => {
   const [port = 0] = await freePorts(1);

@@ -105,7 +105,7 @@ test.each([
   expect(asked).toEqual(expected);
 });
 
-test('the client of a program asks only servers of the store that its given server has named last', async () => {
+test('the client of a program asks only servers of the store that its given server has named first', async () => {
   const stores = { given: 'a+', same: 'a+', other: 'b+', starting: '' };
   const names = { given: production, same: production, other: production, starting: production, released: production };
   const { world, own, asked } = await startServers(names, stores);
@@ -125,13 +125,16 @@ test('the client of a program asks only servers of the store that its given serv
 
   // The connections to `given` and `same` are still open.
   stores.given = 'b+';
-  expect(await askAll()).toEqual(['given', 'other', 'released']);
+  expect(await askAll()).toEqual(['same', 'released']);
   peers.close();
 });
 
-test('the client of a program follows the given server that has responded last, also over an open connection', async () => {
-  const names = { given: recovered, leader: recovered, former: production };
-  const { world, own, asked } = await startServers(names, { given: 'a+0000abcd', leader: 'a+0000abcd', former: 'a+' });
+test.each([
+  ['its former group', production, 'a+'],
+  ['a fork', fork, 'b+1234abcd'],
+])('the client of a program stays with its store if a given address leads to %s', async (_, former, store) => {
+  const names = { given: recovered, leader: recovered, former };
+  const { world, own, asked } = await startServers(names, { given: 'a+0000abcd', leader: 'a+0000abcd', former: store });
   const given = ['given', 'former'].map((node) => world.address(node, port));
   const streams = streamsOfProgram(own, given);
   const peers = new Peers({ streams, clock: own.clock, config: transferConfig.defaults });
@@ -142,7 +145,7 @@ test('the client of a program follows the given server that has responded last, 
       .catch(() => {});
     await world.run(100);
   }
-  expect(asked).toEqual(['given', 'former', 'given', 'leader']);
+  expect(asked).toEqual(['given', 'leader', 'given', 'leader']);
   peers.close();
 });
 

@@ -19,12 +19,10 @@
 // which it creates from the "route" that `leaseRoute` returns.
 //
 // In the background, the client reads the status of the servers it uses, to learn the addresses of the other servers
-// and the id of the store. Requests to a discovered address carry that id, so that a server of a different store
-// refuses them. Requests to the addresses that the application supplied do not, because those define which store is
-// meant, unless the client holds a lease (see `#holders`). See docs/adr/0037-a-client-knows-its-store.md.
+// and the id of the store. All later requests carry that id, so that a server of a different store refuses them. See
+// docs/adr/0037-a-client-knows-its-store.md.
 import {
   GrpError,
-  silentLogger,
   systemClock,
   systemRandom,
   type Cancel,
@@ -219,15 +217,10 @@ export class KvHttpClient implements KvBackend {
   readonly #servers: FailoverServers;
   /** Tracks which store the client belongs to, and notices when that store is replaced. */
   readonly #store: ClientStore;
-  /**
-   * The leases of this client. While it has any, even a given address must have the client's store, so that no request
-   * of a lock's holder reaches a restored store before the lock has ended.
-   */
+  /** The leases of this client, which end when the store changes. */
   readonly #holders = new StoreChangeListeners();
   /** Aborts the writes that began while the client had a lease, when the store changes. */
   #holdersWrites = sharedAbortController();
-  /** The given addresses that have refused the client's store, and are being asked for their own. */
-  readonly #adopting = new Set<string>();
   /** Logs failed attempts and changes of server. */
   readonly #failovers: FailoverLog;
   /** Warns if requests have been waiting for a long time. */
@@ -265,8 +258,7 @@ export class KvHttpClient implements KvBackend {
     if (options.first !== undefined) this.#servers.worked(options.first);
     this.#store = new ClientStore(options.store ?? { given: servers }, {
       clock,
-      // Only the lease thread passes `store`. It stays silent, because the main thread's client gives the warnings.
-      logger: options.store === undefined ? options.logger : silentLogger,
+      logger: options.logger,
       prefix: 'kv',
       servers: () => this.#servers.all,
       nameAt: async (server, signal) => {
@@ -382,12 +374,11 @@ export class KvHttpClient implements KvBackend {
 
   /** Returns what the lease thread needs to create its own client, or undefined if there is no such route. */
   async leaseRoute(): Promise<LeaseRoute | undefined> {
-    const store = this.#store;
     return this.#options.leaseRoute?.(() => ({
       servers: this.#servers.all,
       // If this client was told where to start, the thread starts at the server that this client now prefers.
       first: this.#options.first && this.#servers.leader,
-      store: { given: store.given, id: store.id },
+      store: this.#store.known,
     }));
   }
 
@@ -505,7 +496,7 @@ export class KvHttpClient implements KvBackend {
     const { postBytes } = this.#options;
     if (binary === undefined || postBytes === undefined) return undefined;
     try {
-      const body = await postBytes(server, `/v1/kv/${name}`, binary.body(), this.#forPost(server, options));
+      const body = await postBytes(server, `/v1/kv/${name}`, binary.body(), this.#withStore(options));
       const response = decodeResponse(body);
       return { position: response.position, isTooOld: response.isTooOld, result: () => binary.resultOf(response) };
     } catch (cause) {
@@ -547,10 +538,7 @@ export class KvHttpClient implements KvBackend {
         // NODE_ROLE_ABSENT means that a node has responded, but does not run the key-value store.
         hint = code === 'NODE_ROLE_ABSENT' || code === 'KV_UNAVAILABLE' ? (cause as GrpError).hint : undefined;
         setback = classifyFailure(server, cause);
-        if (code === 'KV_OTHER_STORE' && this.#store.given.includes(server)) {
-          setback = { ...setback, problem: `${server} does not serve the store in which this client holds leases` };
-          void detached(() => this.#adoptStoreAt(server));
-        } else if (code === 'KV_OTHER_STORE') {
+        if (code === 'KV_OTHER_STORE') {
           // Our store may have been replaced, so read the statuses again, and let `#store` check all addresses.
           otherStoreText = setback.problem;
           this.#failovers.otherStore(server);
@@ -595,19 +583,6 @@ export class KvHttpClient implements KvBackend {
     return signal === undefined ? this.#holdersWrites.signal : anySignal([signal, this.#holdersWrites.signal]);
   }
 
-  /**
-   * Switches to the store of a given address that has refused the client's own. A server without a final name may only
-   * be starting or fenced, so it does not end the leases. Never rejects.
-   */
-  async #adoptStoreAt(server: string): Promise<void> {
-    if (this.#adopting.has(server)) return;
-    this.#adopting.add(server);
-    const wait = { signal: this.#closing.signal, timeoutMs: hedgeMs };
-    const name = (await this.#status(server, wait).catch(() => undefined))?.storeId;
-    this.#adopting.delete(server);
-    if (name !== undefined && isFinalName(name)) this.#store.record(server, name);
-  }
-
   /** Records the server's store id and, if it is the expected store, the addresses of its members. Never rejects. */
   async #readStatus(server: string): Promise<void> {
     const store = this.#store;
@@ -619,7 +594,7 @@ export class KvHttpClient implements KvBackend {
       store.record(server, storeId);
       if (storeId !== undefined && !isFinalName(storeId)) this.#statusRounds.endSoon();
 
-      if (isExpectedStore(storeId, store.expectedAt(server))) {
+      if (isExpectedStore(storeId, store.id)) {
         this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
       }
     } catch {
@@ -650,24 +625,18 @@ export class KvHttpClient implements KvBackend {
   }
 
   #post(server: string, name: string, body: object, options: TransportOptions): Promise<AsyncIterable<string>> {
-    return this.#transport.post(server, `/v1/kv/${name}`, body, this.#forPost(server, options));
+    return this.#transport.post(server, `/v1/kv/${name}`, body, this.#withStore(options));
   }
 
-  /** Like `#withStore`, but while the client holds leases, every address must have its store. */
-  #forPost(server: string, options: TransportOptions): TransportOptions {
-    const storeId = this.#holders.isEmpty ? undefined : this.#store.id;
-    return storeId === undefined ? this.#withStore(server, options) : { ...options, storeId };
-  }
-
-  /** Adds the store id that the server must have, if the client expects one at this address. */
-  #withStore(server: string, options: TransportOptions): TransportOptions {
-    const storeId = this.#store.expectedAt(server);
+  /** Adds the store id that the server must have, once the client knows it. */
+  #withStore(options: TransportOptions): TransportOptions {
+    const storeId = this.#store.id;
     return storeId === undefined ? options : { ...options, storeId };
   }
 
   /** Reads a server's status, and notes whether it takes binary requests. */
   async #status(server: string, options: TransportOptions): Promise<StatusDocument> {
-    const lines = await this.#transport.get(server, '/v1/kv/status', this.#withStore(server, options));
+    const lines = await this.#transport.get(server, '/v1/kv/status', this.#withStore(options));
     const status: StatusDocument = await jsonFrom(lines);
     if (status.contentTypes?.includes(binaryType) === true) this.#takingBytes.add(server);
     else this.#takingBytes.delete(server);

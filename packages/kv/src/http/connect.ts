@@ -129,10 +129,15 @@ export function connectKv(given: KvClientOptions): Kv {
 export function withDefaultPort(
   given: readonly string[],
   random: Random = systemRandom(),
-): Pick<KnownServers, 'servers' | 'first'> {
+): Pick<KnownServers, 'servers' | 'first' | 'store'> {
   const hosts = given.filter((server) => isBareHost(server));
   if (hosts.length === 0) return { servers: given };
-  return { servers: [...given, ...hosts.map((host) => `${host}:${defaultPort}`)], first: pick(random, given) };
+  const atDefaultPort = (host: string): string => `${host}:${defaultPort}`;
+  return {
+    servers: [...given, ...hosts.map(atDefaultPort)],
+    first: pick(random, given),
+    store: { given: given.map((server) => (isBareHost(server) ? [server, atDefaultPort(server)] : server)) },
+  };
 }
 
 function refusePath(server: string): void {

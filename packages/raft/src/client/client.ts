@@ -12,10 +12,9 @@
 // requests whose deadline has passed, and moves away from servers that make no progress.
 //
 // The client also checks that it is talking to the right group. A "store" is the identity of a group's data: its id and
-// its lineage, a tag that changes when the group is restored or recovered. The addresses that the application gave
-// define the expected store. An address learnt from a server could lead elsewhere, for example behind a tunnel, so it
-// is used only if it has that store. If the expected store is replaced, the client follows it and increases the store's
-// "generation", a counter by which it recognizes sessions that were opened in the old store. See
+// its lineage, a tag that changes when the group is restored or recovered. The client uses an address only if it has
+// the expected store. If that store is replaced, the client follows it and increases the store's "generation", a
+// counter by which it recognizes sessions that were opened in the old store. See
 // docs/adr/0037-a-client-knows-its-store.md.
 import {
   GrpError,
@@ -522,15 +521,13 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   /** Records the store name that a server has sent, and closes the connections to servers of a different store. */
   #checkStore(named: ClientConnection): void {
     const store = this.#store;
-    // A "given" address is trusted to define the store: it is one of `servers`, or comes from the `leader` port. No
-    // address is trusted if `ownStore` dictates the store.
-    const isGiven = (address: Address): boolean =>
-      !store.isOfNode && (store.given.includes(address) || address === this.#ports.leader?.());
-    store.record(named.address, named.storeName, isGiven(named.address));
+    // The client takes its first id from one of `servers`, or from the address that the `leader` port names.
+    const isGiven = store.given.includes(named.address) || named.address === this.#ports.leader?.();
+    store.record(named.address, named.storeName, isGiven);
 
     for (const connection of this.#connections()) {
       const { address, storeName } = connection;
-      if (isGiven(address) || isExpectedStore(storeName, store.id)) continue;
+      if (isExpectedStore(storeName, store.id)) continue;
 
       this.#servers.failed(address);
       // An empty name is not worth reporting: that server has no group yet, and may still join ours.

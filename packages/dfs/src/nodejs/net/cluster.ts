@@ -123,12 +123,12 @@ function nodeCheck({ ownStore }: ClusterGate): StoreCheck | undefined {
 function clientCheck({ store }: ClusterGate, address: string): StoreCheck | undefined {
   if (store === undefined) return undefined;
   return {
-    own: () => store.expectedAt(address),
+    own: () => store.id,
     record(name) {
       store.record(address, name);
       store.used();
     },
-    admits: (name) => isExpectedStore(name, store.expectedAt(address)),
+    admits: (name) => isExpectedStore(name, store.id),
   };
 }
 
@@ -157,8 +157,8 @@ export function isOtherCluster(
  * Adds a gate for an application's client, unless the streams have one already. The gate keeps the client in the store
  * of the `given` servers, which are those that the application has configured.
  *
- * If the given servers belong to a fork, the client also sends the fork's cluster name to all other servers. The fork
- * may still list servers of the original, and the store check cannot tell them apart while a store's id is not final.
+ * If the given servers belong to a fork, the client also sends the fork's cluster name to all other servers, until it
+ * has a final store id. The fork may still list servers of the original, and only such an id tells them apart.
  */
 export function stayingInStore(
   streams: Streams,
@@ -167,17 +167,13 @@ export function stayingInStore(
 ): { readonly streams: Streams; readonly store?: ClientStore } {
   if (gates.has(streams)) return { streams };
   let fork: ClusterName | undefined;
-  const onChange = (server: string): void => {
-    if (!given.includes(server)) fork = undefined; // a recovered fork has another lineage
-  };
-  const store = new ClientStore({ given }, { ...ports, prefix: 'dfs', onChange });
+  const store = new ClientStore({ given }, { ...ports, prefix: 'dfs', onChange() {} });
 
   const gate: ClusterGate = {
     store,
-    nameFor: (address = '') => (given.includes(address) ? undefined : fork),
-    onNamed(address, theirs, isRefused) {
+    nameFor: (address = '') => (store.id !== undefined || given.includes(address) ? undefined : fork),
+    onNamed(address, theirs) {
       if (given.includes(address)) fork = theirs?.isFork === true ? theirs : undefined;
-      else if (isRefused) store.refused();
     },
   };
   return { streams: withGate(streams, gate), store };
