@@ -170,6 +170,9 @@ const ofChatClient: Effects<ChatClient> = {
   keyFile: (use) => registersAsKeyHolder(use, { keyFile: keyFileIn(use.scene) }),
   keyHolders: (use) =>
     registersAsKeyHolder(use, { keyHolders: () => Promise.all(keys.map((one) => keyHolderTls(one))) }),
+  async store({ open }) {
+    expect((await open({ store: { id: 'a+', servers: [] } })).storeId).toBe('a+');
+  },
   async insecure(use) {
     const { port } = await use.scene.own(createChatServer(chatOptions())).start();
     const register = (client: ChatClient) => client.register('eve', 'a long password');

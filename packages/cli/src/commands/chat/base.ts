@@ -7,10 +7,11 @@
 // A saved login can have two lists of addresses: `servers`, which were used to log in, and `learnt`, which the chat
 // itself reported most recently. With the second list, a login keeps working after the first servers have been
 // replaced. In the same way, it keeps the fingerprints by which it trusts the servers, and so follows a key rotation.
+// It also keeps the id of the chat's store, so that it stays with that chat if a copy takes over one of the addresses.
 //
 // The "local cluster" is one that `grp cluster up` runs on this machine. Its nodes are listed in a state file in the
 // directory that `--dir` names.
-import type { ChatClient, ChatMessage } from '@grp/chat';
+import type { ChatClient, ChatClientOptions, ChatMessage } from '@grp/chat';
 import { GrpError, sanitizeText, formatAddress, silentLogger } from '@grp/core';
 import { parseAddress, isLoopback } from '@grp/core/internal';
 import type { Interfaces } from '@oclif/core';
@@ -58,6 +59,8 @@ interface Servers {
   readonly all: readonly string[];
   /** The addresses to save with a login. Undefined for the local cluster, because its directory already has them. */
   readonly kept: readonly string[] | undefined;
+  /** The store to stay with. It is set only if the addresses come from a saved login. */
+  readonly store?: ChatClientOptions['store'];
 }
 
 /** What a command does at the chat servers. */
@@ -77,14 +80,16 @@ export abstract class ChatCommand extends GrpCommand {
     const dir = dirOf(flags);
     const login = await findLogin(dir, flags.as);
     try {
-      return await this.withServers(flags, async (client, { kept }) => {
+      return await this.withServers(flags, async (client, { kept, store }) => {
         const value = await work(client, login?.name ?? '');
-        // Refresh `learnt` only if the command used the login's own servers. Other servers may belong to a copy of the
-        // chat, such as a restored backup, which accepts the same session.
+        // Refresh the addresses and the id only if the command used the login's own servers. Other servers may belong
+        // to a copy of the chat, such as a restored backup, which accepts the same session.
         const isOwn = login?.servers !== undefined && String(kept) === String(login.servers);
         if (login === undefined || !(isOwn || (login.fingerprints ?? flags.fingerprint) !== undefined)) return value;
-        const { learnt, fingerprints } = await reportOf(client);
-        await keepLearntInAll(dir, login, { learnt: isOwn ? learnt : undefined, fingerprints });
+        const report = await reportOf(client);
+        // If flags named those servers, the client has not checked their store, so a copy may have taken them over.
+        const isLoginsChat = isOwn && (store !== undefined || (login.storeId ?? report.storeId) === report.storeId);
+        await keepLearntInAll(dir, login, isLoginsChat ? report : { fingerprints: report.fingerprints });
         return value;
       });
     } catch (cause) {
@@ -115,6 +120,7 @@ export abstract class ChatCommand extends GrpCommand {
     const timeoutMs = flags.timeout ?? timeoutMsDefault;
     const client = new Client({
       servers: servers.all,
+      store: servers.store,
       token: login?.token,
       config: { timeoutMs },
       logger: silentLogger, // `withWaitingNote` already tells the user about delays
@@ -192,7 +198,8 @@ export abstract class ChatCommand extends GrpCommand {
     if (flags.node === undefined && nodes.length === 0 && login?.servers !== undefined) {
       // With --local, the result depends on which replica responds, so use only the servers that the user logged in at.
       const learnt = 'local' in flags && flags.local === true ? [] : (login.learnt ?? []);
-      return { all: [...login.servers, ...learnt], kept: login.servers };
+      const store = { id: login.storeId, servers: [...login.servers, ...(login.learnt ?? [])] };
+      return { all: [...login.servers, ...learnt], kept: login.servers, store };
     }
 
     if (flags.node !== undefined || state === undefined) {
@@ -254,14 +261,14 @@ export async function loginHint(dir: string, { code, hint = '' }: Pick<GrpError,
   return code === 'CHAT_NOT_LOGGED_IN' ? first : `${first} --node HOST\n  ${hint}`.trim();
 }
 
-/** Asks the chat for its current servers and fingerprints. A list is missing if it is empty or its request fails. */
+/** Asks the chat for its servers, store id and fingerprints. A list is missing if it is empty or its request fails. */
 export async function reportOf(client: ChatClient): Promise<Learnt> {
   const wait = { timeoutMs: followUpTimeoutMs };
   const lists = await Promise.all(
     [client.servers(wait), client.fingerprints(wait)].map((list) => list.catch(() => [])),
   );
   const [learnt, fingerprints] = lists.map((list) => (list.length === 0 ? undefined : list));
-  return { learnt, fingerprints };
+  return { learnt, storeId: client.storeId, fingerprints };
 }
 
 /** Returns the TLS options that trust the same servers as the keys in a file. */

@@ -299,8 +299,8 @@ export const chatCommands = {
         flags,
         async (client, { all, kept: servers }) => {
           const token = await client.login(args.name, password);
-          const { learnt, fingerprints = fingerprintsOf(flags) } = await reportOf(client);
-          const login = { name: args.name, token, servers, learnt: servers && learnt, fingerprints };
+          const { learnt, storeId, fingerprints = fingerprintsOf(flags) } = await reportOf(client);
+          const login = { name: args.name, token, servers, learnt: servers && learnt, storeId, fingerprints };
           await keepLogins(flags.dir, login, all);
         },
         'login',

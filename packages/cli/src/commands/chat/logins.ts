@@ -10,7 +10,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError, sanitizeText } from '@grp/core';
-import { defined, parseRecord } from '@grp/core/internal';
+import { defined, isStoreName, parseRecord } from '@grp/core/internal';
 import { makeFolder, userStateDir, writeJsonFile } from '../../client/cluster-state.ts';
 import { dirOf } from '../../frame/base.ts';
 import { readSecret } from '../../frame/input.ts';
@@ -26,6 +26,8 @@ export interface Login {
   readonly servers?: readonly string[] | undefined;
   /** The servers that the chat itself reported most recently. They are used in addition to `servers`. */
   readonly learnt?: readonly string[] | undefined;
+  /** The id of the chat's store, which tells it from a copy that accepts the same session. Older logins lack it. */
+  readonly storeId?: string | undefined;
   /** The fingerprints of the cluster's authorities, as the chat reported them most recently. Absent without a key. */
   readonly fingerprints?: readonly string[] | undefined;
 }
@@ -133,7 +135,7 @@ export async function keepLogin(dir: string, login: Login): Promise<void> {
 }
 
 /** What a chat reports about itself. A missing field leaves the saved value as it is. */
-export type Learnt = Pick<Login, 'learnt' | 'fingerprints'>;
+export type Learnt = Pick<Login, 'learnt' | 'storeId' | 'fingerprints'>;
 
 /** Updates both copies of a login, so that it follows a rotation of the cluster key in every working directory. */
 export async function keepLearntInAll(dir: string, login: Login, reported: Learnt): Promise<void> {
@@ -143,7 +145,8 @@ export async function keepLearntInAll(dir: string, login: Login, reported: Learn
 
 /** Updates a login with what the chat has reported, unless the login has since been deleted or replaced. */
 export async function keepLearnt(dir: string, { name, token }: Login, reported: Learnt): Promise<void> {
-  const summary = ({ learnt, fingerprints }: Learnt): string => JSON.stringify([learnt?.toSorted(), fingerprints]);
+  const summary = ({ learnt, storeId, fingerprints }: Learnt): string =>
+    JSON.stringify([learnt?.toSorted(), storeId, fingerprints]);
   for (const file of [...(namePattern.test(name) ? [fileOf(dir, name)] : []), join(dir, lastFile)]) {
     const kept = await readLoginFile(file);
     if (kept?.token !== token) continue;
@@ -180,5 +183,6 @@ async function readLoginFile(file: string): Promise<Login | undefined> {
   const [servers, learnt, fingerprints] = [value['servers'], value['learnt'], value['fingerprints']].map((all) =>
     Array.isArray(all) ? all.map(String) : undefined,
   );
-  return { name: value['name'], token: value['token'], ...defined({ servers, learnt, fingerprints }) };
+  const storeId = typeof value['storeId'] === 'string' && isStoreName(value['storeId']) ? value['storeId'] : undefined;
+  return { name: value['name'], token: value['token'], ...defined({ servers, learnt, storeId, fingerprints }) };
 }
