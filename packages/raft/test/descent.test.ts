@@ -56,6 +56,42 @@ async function changeMemory({ platform, world }: Operator, name: string, change:
 }
 
 describe('a rehearsal', () => {
+  test('is not joined by a server of production whose disk was replaced', async () => {
+    const operator = await production();
+    const { platform, world } = operator;
+    await restoreApart(operator, fresh);
+    gossip(operator, fresh);
+    await world.run(15_000);
+
+    platform.start('n2', oldFlags, { disk: 'empty' });
+    await world.run(15_000);
+    expect(statesOf(operator, old)).toBe(allServe);
+    expect(platform.host('n2').keeper.finalId).toBe(platform.host('n1').keeper.finalId);
+  });
+
+  test('of a recovery does not stop production, although their servers have the same name', async () => {
+    const operator = await production();
+    const { platform, world, ancestry } = operator;
+    const image = await platform.image('n1');
+    await platform.restore('n1', operator.acknowledged, ancestry);
+    await platform.install('n4', await platform.image('n1'));
+    await platform.install('n1', image);
+    platform.start('n1', oldFlags);
+    await operator.untilReady(old);
+    platform.start('n4', { cluster: 'apart', name: 'n1' });
+    for (const name of ['n5', 'n6']) platform.start(name, { cluster: 'apart', join: true, seeds: ['n4'] });
+    await operator.untilReady(fresh);
+    await world.run(5_000);
+
+    for (const name of ['n4', 'n6']) world.crash(name);
+    await platform.recover('n5');
+    platform.start('n5', { cluster: 'apart' });
+    await operator.untilReady(['n5']);
+    gossip(operator, ['n5']);
+    await world.run(5_000);
+    expect(statesOf(operator, old)).toBe(allServe);
+  });
+
   test.each([
     ['its own seeds', { cluster: 'apart', join: true, seeds: ['n2'] }, old],
     ['the membership', { cluster: 'main' }, old],

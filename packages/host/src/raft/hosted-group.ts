@@ -18,7 +18,7 @@ import type { Address, Millis } from '@grp/core';
 import { type NodeName, withResolvers, settlesWithin } from '@grp/core/internal';
 import type { Raft, RaftEvent, RaftNetwork, StateMachine } from '@grp/raft';
 import { finishSwap, Founder, ManagedServer, ServerFolder } from '@grp/raft/internal/node';
-import type { FoundingQuestion, PeerQuestion } from '@grp/raft/internal';
+import type { FoundingQuestion, GroupRequest } from '@grp/raft/internal';
 import { makeFolder } from '@grp/storage/internal/node';
 import { clockDoubt } from '../health/clock-vote.ts';
 import { nodeError } from '../errors.ts';
@@ -272,6 +272,12 @@ export class HostedGroup {
   /** Sends a request to the node at `to`. @throws GrpError RAFT_PEER_SILENT, RAFT_ANSWER_INVALID */
   ask<Request extends NodeRequest>(to: string, request: Request, timeoutMs: number) {
     return askNode(this.#network.requests, to, request, timeoutMs);
+  }
+
+  /** Responds to another server's poll, or to its request for a change. */
+  answer(request: GroupRequest): Promise<object> {
+    if (request.ask === 'server') this.firstLimits?.heard((request.from as ServerFacts | undefined)?.firstLimits);
+    return this.server.answer(request);
   }
 
   /** Responds to a node that is looking for this group or trying to found it. */

@@ -150,7 +150,7 @@ export class RaftHost {
     if (group === undefined && request.ask === 'server') return encodeJson(this.#factsWithoutGroup(request));
     if (group === undefined) throw new Error('this node is not in that group');
     if (request.ask === 'founding') return encodeJson((await group.founding(request.question)) ?? { kind: 'none' });
-    return encodeJson(await group.server.answer(request));
+    return encodeJson(await group.answer(request));
   }
 
   /**

@@ -89,6 +89,9 @@ export abstract class ChatCommand extends GrpCommand {
         const report = await reportOf(client);
         // If flags named those servers, the client has not checked their store, so a copy may have taken them over.
         const isLoginsChat = isOwn && (store !== undefined || (login.storeId ?? report.storeId) === report.storeId);
+        if (isLoginsChat && report.storeId !== undefined && (login.storeId ?? report.storeId) !== report.storeId) {
+          this.say('The chat has been restored or recovered, so this login now uses the new one.');
+        }
         await keepLearntInAll(dir, login, isLoginsChat ? report : { fingerprints: report.fingerprints });
         return value;
       });

@@ -20,7 +20,7 @@ import { knownPeers, phaseOf, type GroupState, type KnownPeer, type Peer } from 
 
 /**
  * An unchecked server waits at least this long. A cluster that has this server's address among its seeds polls it every
- * second, so the server finds that cluster even if it has no seeds of its own.
+ * second, so the server finds that cluster even if it has no seeds of its own. A DNS name may take longer to lead here.
  */
 const listenMs: Millis = 2_000;
 

@@ -20,7 +20,7 @@ import { allVoters, majority } from '../../protocol/configurations.ts';
 import { isLineage } from '../lineage.ts';
 import { isSeededDescendant } from './descent.ts';
 import type { GroupFacts, GroupId, GroupMemory } from './facts.ts';
-import { isReading, invitedMembers } from './identity.ts';
+import { descendsFrom, isReading, invitedMembers } from './identity.ts';
 import { strongest } from './rivals.ts';
 import { hasServer, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
@@ -77,14 +77,18 @@ function proposalOf({ now, startedAt, identity }: GroupState, own: GroupId, othe
   return { value: `0${median.slice(1)}${mark}`, state: others.length === 0 ? 'final' : own.state } satisfies GroupId;
 }
 
-/** A server of the group that a new server should join: the strongest one whose descendant its seeds do not lead to. */
+/**
+ * A server of the group that a new server should join. Between a group and its descendant, the seeds decide: joining a
+ * descendant that they don't lead to would make this server's address stop the ancestor. Otherwise, the strongest wins.
+ */
 function chosenServer(state: GroupState): KnownPeer | undefined {
   const members = invitedMembers(state);
-  const isReplaced = ({ facts }: KnownPeer): boolean =>
-    members.some((other) => isSeededDescendant(state, other, facts.view ?? {}));
+  const groupOf = ({ facts }: KnownPeer): Partial<GroupFacts> => facts.view ?? {};
+  const current = members.filter((peer) => !members.some((other) => isSeededDescendant(state, other, groupOf(peer))));
+  const seeded = current.filter(({ address }) => state.surroundings.seeds?.includes(address));
   return strongest(
     state,
-    members.filter((peer) => !isReplaced(peer)),
+    current.filter((peer) => !seeded.some((seed) => descendsFrom(groupOf(peer), groupOf(seed)))),
   );
 }
 

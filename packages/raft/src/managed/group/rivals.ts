@@ -48,7 +48,9 @@ function mayBeFormerStore(identity: ServerIdentity, view: GroupFacts): boolean {
   // Recovering that group gives `c.b-2+3`.
   if (isReading({ value: formerStore.slice(0, formerStore.indexOf('+')) })) return true;
   // 0.10.0 stores no ancestors. But a recovered group's id names its predecessor, which covers a second recovery.
-  return descendsFrom(identity, view) || formerStore === key || formerStore.includes(`${successorMark(key)}+`);
+  if (formerStore === key || formerStore.includes(`${successorMark(key)}+`)) return true;
+  // `former` lists the servers of `formerLineage`. An ancestor from before a restore may have servers of the same names.
+  return view.lineage === identity.formerLineage && descendsFrom(identity, view);
 }
 
 /** The invited peers that belong to another group, except those whose group has already been replaced. */
