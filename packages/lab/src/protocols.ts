@@ -10,6 +10,7 @@ import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/
 import type { TraceOptions } from '@grp/sim';
 import { chooseLayout, dfsChaosRun, dfsReadsRun, type DfsChaosKind } from './dfs/chaos.ts';
 import type { RunOptions, RunReport } from './engine/run.ts';
+import { gmsDeployRun } from './gms/deploy.ts';
 import { gmsFoundingRun } from './gms/founding.ts';
 import { gmsChaosRun, gmsLimitsRun, gmsPathRun, gmsSlowRun } from './gms/scenarios.ts';
 import * as ordering from './ordering/scenarios.ts';
@@ -72,6 +73,7 @@ const ofGms = {
   path: gmsPathRun,
   limits: gmsLimitsRun,
   slow: gmsSlowRun,
+  deploy: gmsDeployRun,
 } satisfies Scenarios;
 
 /**

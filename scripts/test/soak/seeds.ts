@@ -42,11 +42,14 @@ interface Subject {
 
 const short = (seed: number) => ({ durationMs: 15_000, loss: seed % 5 === 0 ? 0.05 : 0 });
 const gms = protocol('gms', 5, () => ({ nodeCount: 5, durationMs: 10_000, loss: 0.1 }));
+const deployments = protocol('gms', 0, (seed) => ({ nodeCount: 3 + (seed % 3), ...short(seed) }));
 
 const subjects: Readonly<Record<string, Subject>> = {
   swim: protocol('swim', 7, (seed) => ({ nodeCount: 5 + (seed % 3), durationMs: 40_000 })),
   gms,
   founding: { seeds: 10_000, run: (seed) => gms.run(seed, 'founding') },
+  // One cut of the network during a rolling deployment of a multicast group.
+  'gms-deploy': { seeds: 3_000, run: (seed) => deployments.run(seed, 'deploy') },
   ordering: protocol('ordering', 0, (seed) => ({
     nodeCount: 3 + (seed % 5),
     durationMs: 2_000,

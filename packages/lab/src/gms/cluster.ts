@@ -1,5 +1,5 @@
 // Runs the real group protocol (`@grp/gms` over `@grp/link`, with the heartbeat failure detector) in the simulator. The
-// runs in run.ts and founding.ts build on it.
+// runs in run.ts, founding.ts and deploy.ts build on it.
 //
 // Each `GmsMember` has a minimal application, which appends every delivered message to a list and hands that list to
 // joining members as its state. The member reports its sends, deliveries, views and state transfers as `GroupEvent`s,
