@@ -78,11 +78,6 @@ export const gmsConfig = defineConfig(
     /** How often a member looks for another group of the same name. */
     meetMs: setting(1_000, 'ms', [20, 600_000]),
     /**
-     * After a majority has crashed and only some of its nodes have restarted, how long the survivors wait for the
-     * remaining nodes before they continue the group without them.
-     */
-    recoverMs: setting(5_000, 'ms', [100, 3_600_000]),
-    /**
      * The default timeout of leave(). If the others have not confirmed the leave by then, the member ends anyway,
      * within one more second.
      */

@@ -256,7 +256,8 @@ describe('two groups of one name', () => {
     await world.runUntil(() => world.node('c').status === 'blocked', { withinMs: 5_000 });
     expect(world.node('c').trouble).toBe(
       '2 of 3 members do not respond (a, b), and the group needs a majority: ' +
-        'repair the network, or start them again with the same names, on any host',
+        'repair the network, or start them again with the same names, on any host. ' +
+        'If they have ended permanently, a program can pass their names or ids to group.down()',
     );
   });
 

@@ -559,7 +559,10 @@ function handleRareInView(group: GroupState, rank: number, from: Address, messag
       // state, and passes that task on to this member.
       return onRecover(group);
     case 'dead':
-      // A former member has been declared dead, so stop contacting its address.
+      // A member has been declared dead. Stop waiting for it or, if it has left the view, stop contacting its address.
+      if (group.flush.isMinority && isOut(group, message.id) && group.table?.rankOf(message.id) !== undefined) {
+        return onDown(group, [message.id]);
+      }
       return forgetMember(group, message.id, 'dead');
     // The next three kinds compare the members' states. A member sends the request to the leader, which tells all
     // members after which message (the "mark") to take a digest of their state. They send their answers to the asker.
@@ -641,7 +644,7 @@ function onLifecycleDeadline(group: GroupState, key: DeadlineKey): void {
       return onMeetDeadline(group);
     case 'overtake': // the next view change to overtake a rival is due (see `endStep`)
       return onOvertakeDeadline(group);
-    case 'recover': // a minority has waited long enough for the lost members
+    case 'recover': // a minority has waited long enough for another survivor
       return; // This deadline only triggers a step, at whose end `continueAfterLoss` runs.
     case 'outdated': // a member with an outdated state asks the others again who has the state
       return onOutdatedDeadline(group);

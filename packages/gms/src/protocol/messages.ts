@@ -372,7 +372,10 @@ export const controlBody = union({
   echo: [32, message({ number: uint(1), bytes: blob(2), hasState: bool(3) })],
   /** Tells a survivor that the majority is lost permanently, and asks it to continue the group if it has the state. */
   recover: [33, message({})],
-  /** Announces that a former member was declared dead, so that the receiver stops contacting its address. */
+  /**
+   * Announces that a member was declared dead. The receiver stops contacting a former member's address. If it has lost
+   * its majority, it also stops waiting for a member of the view.
+   */
   dead: [34, formerMember],
 });
 

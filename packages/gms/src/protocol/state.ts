@@ -315,8 +315,8 @@ class MembershipState {
   readonly suspects = new Set<NodeId>();
   /** Members that are treated as failed whatever the detector says, for example because they are too slow. */
   readonly failed = new Set<NodeId>();
-  /** Members that are known to have dropped out, because their node has restarted or is asking to join again. */
-  readonly replaced = new Set<NodeId>();
+  /** Lost members that have come back without the group, and so cannot be running it elsewhere (meeting.ts). */
+  readonly returned = new Set<NodeId>();
   /** Members of the current or the accepted view that were declared dead. The majority is counted without them. */
   readonly downed = new Set<NodeId>();
   /** Applicants that this member has failed to reach. They cause no view change until they respond. */
@@ -478,8 +478,6 @@ class MeetingState {
   tiedSince: Millis | undefined;
   /** Since when this member has been blocked in a flush. It delays an offer, because the majority may return. */
   minoritySince: Millis | undefined;
-  /** Since when this member has been cut off from the majority. `recoverMs` is measured from this time. */
-  lostSince: Millis | undefined;
   /** While this member is cut off from the majority, how many members are lost, and when that number last fell. */
   lostCount = 0;
   returnedAt: Millis = -Infinity;

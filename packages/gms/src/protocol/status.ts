@@ -20,7 +20,7 @@ import type { GroupStatus } from '../api.ts';
 import { joinHint } from '../errors.ts';
 import { awaitedMembers } from '../views/flush.ts';
 import { knownAddresses, whyJoining } from '../views/founding.ts';
-import { mayRecover } from '../views/meeting.ts';
+import { mayRecover, missingOf } from '../views/meeting.ts';
 import { missingMembers } from '../views/opening.ts';
 import type { ViewTable } from '../views/view-table.ts';
 import { isOut, coordinatorOf } from '../views/membership.ts';
@@ -106,24 +106,22 @@ export function lagOf(group: GroupState, now: Millis): string | undefined {
 
 /** Says how to declare the unresponsive members dead, so that they no longer count towards the majority. */
 function downAdvice(group: GroupState): string {
-  const { table, membership, adviseDown } = group;
-  const lost = table?.view.members.find(({ id }) => isOut(group, id) && !membership.downed.has(id));
-  if (adviseDown !== undefined && lost !== undefined) return adviseDown(lost.name);
+  const [missing] = missingOf(group);
+  if (group.adviseDown !== undefined && missing !== undefined) return group.adviseDown(missing.name);
   return 'If they have ended permanently, a program can pass their names or ids to group.down()';
 }
 
 /** The problem of a member that is cut off from the majority, followed by what an operator can do about it. */
 function describeLostMajority(group: GroupState): string {
-  const problem = `${describeLostMembers(group)}, and the group needs a majority: ${remedyOf(group)}`;
-  // If the lost members can simply be restarted on any host, there is no need to mention `group.down()`.
-  const isRestartEnough = group.options.hasUniqueNames && mayRecover(group) && group.adviseDown === undefined;
-  return isRestartEnough ? problem : `${problem}. ${downAdvice(group)}`;
+  return `${describeLostMembers(group)}, and the group needs a majority: ${remedyOf(group)}. ${downAdvice(group)}`;
 }
 
+/** Names the members that the group is waiting for, or all lost members if none is missing. The console parses this. */
 function describeLostMembers(group: GroupState): string {
   const members = group.table?.view.members ?? [];
-  const lost = members.filter(({ id }) => isOut(group, id)).map(({ name }) => name);
-  return `${lost.length} of ${members.length} members do not respond (${formatList(lost)})`;
+  const missing = missingOf(group);
+  const names = (missing.length > 0 ? missing : members.filter(({ id }) => isOut(group, id))).map(({ name }) => name);
+  return `${names.length} of ${members.length} members do not respond (${formatList(names)})`;
 }
 
 /** Says what an operator can do so that a group that has lost its majority continues. */

@@ -666,8 +666,8 @@ function compareBallots(first: Ballot, second: Ballot): number {
 
 /**
  * Whether `count` members are enough to decide the next view. Any two majorities of a view overlap, so only one next
- * view can be decided (primary partition; Birman and Joseph 1987, Lamport 1998 §2.1). Only the local application can
- * lower the quorum, by calling `down()`. No message from another member does.
+ * view can be decided (primary partition; Birman and Joseph 1987, Lamport 1998 §2.1). Only a call of `down()` lowers
+ * the quorum: here, or on another survivor that is still without a majority afterwards (`reportDead` in meeting.ts).
  */
 function isQuorum({ options, membership }: GroupState, table: ViewTable, count: number): boolean {
   const size = table.view.members.filter(({ id }) => !membership.downed.has(id)).length;

@@ -18,12 +18,13 @@
 // earlier view. In `presence`, the field `leader` is the address of the sender's coordinator.
 import type { Address, Millis } from '@grp/core';
 import { defined } from '@grp/core/internal';
+import type { GroupMember } from '../api.ts';
 import { keptPosition, onGroupFound } from './founding.ts';
 import { noteHeard, noteSending } from './outsiders.ts';
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
 import { hasState } from '../transfer/kept-state.ts';
 import { foundGroup, dissolveGroup, continueAlone } from './lifecycle.ts';
-import { askIfGone, isOut, isCoordinator, detectRestart, coordinatorOf } from './membership.ts';
+import { askIfGone, isOut, isCoordinator, detectRestart, coordinatorOf, lostMembersAt } from './membership.ts';
 import type { PresenceState, PresenceBody } from '../protocol/messages.ts';
 import type { Stamp } from '../protocol/frames.ts';
 import type { ViewTable } from './view-table.ts';
@@ -103,6 +104,12 @@ export function onPresence(group: GroupState, from: Address, message: Presence):
   // The sender is in another group, so a member of this view at its address, or with its id, may be gone.
   detectRestart(group, table, message.member);
   askIfGone(group, table, message.member);
+  // A lost member in a group with messages has not come back, because that group may have continued this one. If it is
+  // the weaker group, it ends, and its members then ask to join.
+  for (const { id } of lostMembersAt(group, table, message.member)) {
+    if (message.history === 'empty') group.membership.returned.add(id);
+    else group.membership.returned.delete(id);
+  }
   // Only coordinators negotiate. This response tells the other coordinator the address of ours.
   if (!isCoordinator(group, table)) return notifyOutsider(group, message.leader);
   if (message.purpose === 'offer') takeOffer(group, table, from, message);
@@ -209,34 +216,33 @@ function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose:
 }
 
 // Recovery after a majority has crashed. A restarted node is a new member without the state, so the old view will never
-// have a majority again. Once enough of the lost members are known to have restarted, one survivor continues with its
-// state as a new group, and all other nodes join it. Without the option `expect`, only a pair does so (`mayRecover`).
+// have a majority again. Once every lost member has come back or has been declared dead, one survivor continues with
+// its state as a new group, and all other nodes join it. No timeout replaces that condition, because a silent member may
+// be running the group behind a partition. Without the option `expect`, only a pair recovers (`mayRecover`).
 
-/**
- * Called after all inputs of a step. The coordinator of a minority recovers the group immediately if all lost members
- * are known to have restarted. If some are unaccounted for, it waits for `recoverMs`, and recovers only if they are
- * fewer than half of the view, because otherwise they could still be running the group.
- */
+/** Returns the lost members that have not been declared dead, without those whose return helps the group to recover. */
+export function missingOf(group: GroupState): GroupMember[] {
+  const { downed, returned } = group.membership;
+  const lost = group.table?.view.members.filter(({ id }) => isOut(group, id) && !downed.has(id)) ?? [];
+  return mayRecover(group) ? lost.filter(({ id }) => !returned.has(id)) : lost;
+}
+
+/** Called after all inputs of a step. The coordinator of a minority recovers the group once no member is missing. */
 export function continueAfterLoss(group: GroupState): void {
   const { table, isSettled, now, config, deadlines, meeting } = group;
   if (table === undefined || !isSettled || !group.flush.isMinority || !mayRecover(group)) {
-    meeting.lostSince = undefined;
     meeting.lostCount = 0;
     meeting.passedAt = undefined;
     return;
   }
-  meeting.lostSince ??= now;
   const lost = table.view.members.filter(({ id }) => isOut(group, id));
   if (lost.length < meeting.lostCount) meeting.returnedAt = now;
   meeting.lostCount = lost.length;
-  if (!isCoordinator(group, table)) return;
+  if (!isCoordinator(group, table)) return reportDead(group, table);
+  if (missingOf(group).length > 0) return;
 
-  // `replaced` has the members that are known to have restarted or dropped out.
-  const unaccountedCount = lost.filter(({ id }) => !group.membership.replaced.has(id)).length;
-  if (unaccountedCount * 2 >= table.size) return;
   // A member that is reachable again may be in a later view, as after a partition. It needs time to say so.
-  const answeredAt = meeting.returnedAt + config.flushTimeoutMs;
-  const dueAt = Math.max(answeredAt, unaccountedCount === 0 ? now : meeting.lostSince + config.recoverMs);
+  const dueAt = meeting.returnedAt + config.flushTimeoutMs;
   if (now < dueAt) return deadlines.set('recover', dueAt);
 
   // Recovery is due. A coordinator without the state first passes the task on, and notes the time in `passedAt`.
@@ -245,6 +251,14 @@ export function continueAfterLoss(group: GroupState): void {
   const ownTurnAt = meeting.passedAt === undefined ? now : meeting.passedAt + config.flushTimeoutMs;
   if (now < ownTurnAt) return deadlines.set('recover', ownTurnAt);
   continueAlone(group);
+}
+
+/** Tells the coordinator which members were declared dead here, because `down()` may be called on any survivor. */
+function reportDead(group: GroupState, table: ViewTable): void {
+  const { downed } = group.membership;
+  if (downed.size === 0 || !tryRepeat(group, 'dead', group.config.flushRetryMs)) return;
+  const { address } = coordinatorOf(group, table) ?? group.self;
+  for (const id of downed) send(group, address, { kind: 'dead', id });
 }
 
 /**

@@ -137,10 +137,34 @@ export function onApplication(group: GroupState, from: Address, message: JoinMes
   // Only a node without a view responds to `propose` with a join request. If this view still lists the sender, it has
   // dropped out, and is treated like a member that has restarted.
   if (isConfirmation(table, message) && table.rankOf(message.member.id) !== undefined) {
-    markReplaced(group, message.member.id);
+    markFailed(group, message.member.id);
   } else if (!message.isForwarded) askIfGone(group, table, message.member);
+  checkReturn(group, table, message);
   if (isCoordinator(group, table)) addApplicant(group, table, message);
   else if (!message.isForwarded) forwardToCoordinator(group, table, { ...message, isForwarded: true });
+}
+
+/**
+ * Records that a lost member has come back, which a recovery from a lost majority waits for (meeting.ts). A request to
+ * join does not prove that: it may have been queued behind a partition, while its sender joined the running group. So
+ * the node first has to confirm that it is still outside.
+ */
+function checkReturn(group: GroupState, table: ViewTable, message: JoinMessage): void {
+  const { returned } = group.membership;
+  for (const { id } of lostMembersAt(group, table, message.member)) {
+    if (isConfirmation(table, message)) returned.add(id);
+    else if (group.flush.isMinority && !returned.has(id)) {
+      askIfOutside(group, table, table.rankOf(id) as number, message.member.address);
+    }
+  }
+}
+
+/** Returns the members that are out and had this node's address or, if names are unique, its name. */
+export function lostMembersAt(group: GroupState, table: ViewTable, node: GroupMember): GroupMember[] {
+  return table.view.members.filter(
+    ({ id, name, address }) =>
+      isOut(group, id) && (address === node.address || (group.options.hasUniqueNames === true && name === node.name)),
+  );
 }
 
 /**
@@ -151,7 +175,7 @@ export function detectRestart(group: GroupState, table: ViewTable, { id, name, a
   const { self, options } = group;
   for (const earlier of table.view.members) {
     if (earlier.id === id || earlier.id === self.id) continue;
-    if (earlier.address === address) markReplaced(group, earlier.id);
+    if (earlier.address === address) markFailed(group, earlier.id);
     else if (options.hasUniqueNames && earlier.name === name) probeNamesake(group, table, earlier, id);
   }
 }
@@ -169,7 +193,7 @@ function probeNamesake(group: GroupState, table: ViewTable, member: GroupMember,
   namesake.probedAt = now;
   membership.namesakes.set(member.id, namesake);
   if (isOut(group, member.id) || now - namesake.memberHeardAt >= config.silentExcludeMs) {
-    return markReplaced(group, member.id);
+    return markFailed(group, member.id);
   }
 
   // The `hint` asks the failure detector to check the member too.
@@ -198,12 +222,6 @@ function refuseNamesake(group: GroupState, holder: GroupMember, { id, address }:
   // The holder may crash later, so the next namesake needs a fresh proof.
   if (isProven) namesakes.delete(holder.id);
   if (holder.id === group.self.id || (isProven && namesake.id === id)) refuse(group, address, 'name-taken');
-}
-
-/** Marks a member as failed, and also as certainly gone, which recovery from a lost majority needs (meeting.ts). */
-function markReplaced({ membership }: GroupState, id: NodeId): void {
-  membership.failed.add(id);
-  membership.replaced.add(id);
 }
 
 /**
@@ -282,7 +300,7 @@ export function updateMembership(group: GroupState, table: ViewTable, joined: re
   }
   for (const id of membership.namesakes.keys()) if (table.rankOf(id) === undefined) membership.namesakes.delete(id);
   membership.failed.clear();
-  membership.replaced.clear();
+  membership.returned.clear();
   group.deadlines.delete('gather');
   if (joined.length > 0) membership.lastJoinAt = group.now;
 }
@@ -296,7 +314,7 @@ export function resetMembership(group: GroupState): void {
   membership.downed.clear();
   membership.namesakes.clear();
   membership.failed.clear();
-  membership.replaced.clear();
+  membership.returned.clear();
   group.deadlines.delete('gather');
 }
 
@@ -367,8 +385,9 @@ function askDirectly(group: GroupState, table: ViewTable, to: Address): void {
 }
 
 /**
- * Tests whether a member has dropped out of the view, in which case it responds with `leave`. The ballot
- * deliberately has the receiver's rank instead of the sender's, so a healthy member drops the message and no flush starts.
+ * Tests whether a node is outside the view. A member that has dropped out responds with `leave`, and a joining node
+ * confirms its request. The ballot deliberately has the receiver's rank instead of the sender's, so a healthy member
+ * drops the message and no flush starts.
  */
 function askIfOutside(group: GroupState, table: ViewTable, rank: number, to: Address): void {
   const ballot = { round: 1, rank };

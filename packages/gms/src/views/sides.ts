@@ -36,8 +36,10 @@ export function onExcluded(group: GroupState, from: Address, message: Excluded):
 
   const rank = table.rankAt(from);
   const isLater = message.epoch > table.view.id;
-  // With a majority rule, only a member of this view that has moved on to a later view can report an exclusion.
-  if (options.quorum === 'majority' && (rank === undefined || !isLater)) return;
+  // With a majority rule, only a later view excludes. A member that still has its majority takes that only from a member
+  // of its own view. One that has lost it believes any node, because the group may have replaced all that it knows.
+  const isCredible = rank !== undefined || group.flush.isMinority;
+  if (options.quorum === 'majority' && !(isLater && isCredible)) return;
   // `survivor` means that the whole group has ended, and gives the address of the group to join instead.
   if (message.survivor !== undefined && isLater) {
     return switchGroup(group, table, message.survivor);
@@ -127,8 +129,8 @@ function yieldToSide(group: GroupState, table: ViewTable, from: Address, epoch: 
     if (peer !== from) send(group, peer, { kind: 'leave', id: group.self.id, isGone: true }, /* isRetry */ true);
   }
 
-  // If this view still lists the sender, this member has merely been excluded. Otherwise, its side had continued
-  // separately and has lost.
-  if (table.rankAt(from) === undefined) switchGroup(group, table, from, epoch);
+  // Without a majority rule, a sender outside this view means that this side had continued separately and has lost.
+  // Otherwise, this member has merely been excluded.
+  if (group.options.quorum === 'none' && table.rankAt(from) === undefined) switchGroup(group, table, from, epoch);
   else acceptExclusion(group, epoch, from);
 }
