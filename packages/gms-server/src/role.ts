@@ -245,8 +245,9 @@ function createMember(context: GmsContext, worker: Worker) {
   const detection = detectorOf(context, ownLinks);
   const { detector } = detection;
   const links = recorder === undefined ? detection.links : tapLinks(detection.links, recorder);
+  const isAddressNew = context.options.base.port === 0;
   const group = createGroup(
-    { links, detector, clock, random: random.fork('gms'), logger, defer: nextTurn },
+    { links, detector, clock, random: random.fork('gms'), logger, defer: nextTurn, isAddressNew },
     {
       name,
       id,

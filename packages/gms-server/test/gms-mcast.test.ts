@@ -11,6 +11,7 @@ function member(isRunning: (group: GroupHandle) => boolean, sendQueueBytes = 4_1
     links: { ...links, onReceive: never, onReset: never, onTrouble: never, onWritable: never } as never,
     detector: { onSuspect: never, onTrust: never, hint() {} },
     defer: (run: () => void) => queueMicrotask(() => isRunning(group) && run()),
+    isAddressNew: true,
   };
   const group = createGroup(ports, { config: { sendQueueBytes, sendWindowBytes: sendQueueBytes / 4 } });
   onTestFinished(() => group.close());

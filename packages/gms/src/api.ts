@@ -217,6 +217,9 @@ export interface Group<Message = Uint8Array> {
    * this member is in its first view and has restored the state. A listener that is added immediately afterwards misses
    * no message. If the join fails or is cancelled after the group has added this member, the member leaves before the
    * call rejects, which takes at most `leaveTimeoutMs`.
+   *
+   * A member that restarts cannot know that its group is still running. So a group that is created without seeds holds
+   * its receipts for three times `meetMs`, unless this member is bound to port 0. It delivers messages immediately.
    * @throws GrpError GMS_JOIN_TIMEOUT, GMS_JOIN_REFUSED, GMS_STATE_REFUSED, GMS_CLOSED
    */
   join(seeds?: readonly string[], options?: JoinOptions): Promise<View>;
@@ -227,7 +230,8 @@ export interface Group<Message = Uint8Array> {
    * the message is based on.
    * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_BUSY (the queue is full), GMS_TIMEOUT,
    * GMS_TOO_FEW (a new group first waits ten seconds for its `expect` members), GMS_OUTCOME_UNKNOWN (this member lost
-   * the majority, was excluded or was closed before it learned that a majority has the message)
+   * the majority, was excluded or was closed before it learned that a majority has the message, or its new group has
+   * given way to a running one)
    */
   multicast(payload: Message, options?: MulticastOptions): Promise<Receipt>;
   /**
@@ -297,6 +301,11 @@ export interface GroupPorts {
   readonly defer?: (callback: () => void) => void;
   /** Resolves the host names that are passed to `join` and `learn`. Without it, seeds must have the form `ip:port`. */
   readonly resolve?: SeedResolver;
+  /**
+   * Set this if no earlier member can have had the address of the links, as when they are bound to port 0. No running
+   * group is then looking for this member, so a group that it creates gives receipts from the start.
+   */
+  readonly isAddressNew?: boolean;
 }
 
 /** Options of `createGroup`. */

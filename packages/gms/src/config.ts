@@ -75,7 +75,10 @@ export const gmsConfig = defineConfig(
      * for. If these members came from an older group, this gives that group time to notice that it has lost them.
      */
     openDelayMs: setting(6_000, 'ms', [0, 600_000]),
-    /** How often a member looks for another group of the same name. */
+    /**
+     * How often a member looks for another group of the same name. A group that was created without seeds holds its
+     * receipts for three times as long, so that a running group can find it first.
+     */
     meetMs: setting(1_000, 'ms', [20, 600_000]),
     /**
      * The default timeout of leave(). If the others have not confirmed the leave by then, the member ends anyway,

@@ -260,6 +260,7 @@ class GroupNode implements LocalGroup<unknown> {
       random: random.fork(`gms:${id}`),
       frameBytes: Math.max(links.frameBytes, frameBytesMin),
       hasUniqueNames: options.hasUniqueNames ?? false,
+      isAddressNew: ports.isAddressNew ?? false,
       isStateless: state === undefined,
       isRestoreAtomic: isRestoreAtomic(state),
     });

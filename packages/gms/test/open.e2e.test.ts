@@ -50,6 +50,12 @@ test('a message that the codec does not understand is dropped and counted once',
   expect(ann.figures().dropped).toMatchObject({ undecoded: 1 });
 });
 
+test('a group that is created on port 0 does not hold its receipts', async () => {
+  await using ann = await openGroup({ bind, config: { meetMs: 600_000 } });
+  await ann.join();
+  expect(await ann.multicast(Uint8Array.of(1), { timeoutMs: 5_000 })).toMatchObject({ sequence: 1 });
+});
+
 test('a value that is no JSON is refused where it is sent', async () => {
   await using ann = await openGroup<unknown>({ name: 'ann', bind, codec: jsonCodec });
   await ann.join();

@@ -70,6 +70,7 @@ export const portChecks: OptionChecks<GroupPorts> = {
   logger: openChecks.logger,
   defer: is.function,
   resolve: is.function,
+  isAddressNew: is.boolean,
 };
 
 const countCheck = is.numeric(is.whole());

@@ -87,10 +87,18 @@ export function learnSecured({ majority }: GroupState, sequence: number): void {
   majority.secured = Math.max(majority.secured, sequence);
 }
 
+/**
+ * Whether calls may be waiting only because the group is new. A group that was created without seeds gives no receipts
+ * until a running group has had time to find it (`joinGroup` in lifecycle.ts).
+ */
+export function areReceiptsHeld({ majority, deadlines }: GroupState): boolean {
+  return majority.hasMulticast && deadlines.get('receipts') !== undefined;
+}
+
 /** Tells the driver up to where the delivered messages are secured, so that it resolves their calls. */
 export function reportSecured(group: GroupState): void {
   const { majority, table, log } = group;
-  if (!majority.hasMulticast || table === undefined) return;
+  if (!majority.hasMulticast || table === undefined || areReceiptsHeld(group)) return;
   const secured = needsAcks(table, table.selfRank) ? Math.max(majority.secured, log.stable) : Infinity;
   const sequence = Math.min(secured, log.delivered);
   if (sequence <= majority.reported) return;

@@ -1,6 +1,6 @@
 // Opens a member of a group on the sockets of Node.js.
 import { systemClock } from '@grp/core';
-import { guardedLogger, is, nextTurn } from '@grp/core/internal';
+import { guardedLogger, is, nextTurn, tryParseAddress } from '@grp/core/internal';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveSeeds } from '@grp/transport-udp';
 import { checkOpenOptions, keyOptionChecks } from '@grp/transport-udp/internal';
@@ -51,7 +51,16 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
   const detector = createHeartbeatDetector({ links: own, id, clock, config: timings });
   const resolve = (seeds: readonly string[]) => resolveSeeds(seeds, { defaultPort });
   const logger = given.logger && guardedLogger(given.logger);
-  const ports = { links: detector.links, detector, clock, defer: nextTurn, resolve, ...(logger && { logger }) };
+  const isAddressNew = tryParseAddress(given.bind)?.port === 0;
+  const ports = {
+    links: detector.links,
+    detector,
+    clock,
+    defer: nextTurn,
+    resolve,
+    isAddressNew,
+    ...(logger && { logger }),
+  };
   const release = async (): Promise<void> => {
     detector.close();
     await own.close();

@@ -104,7 +104,7 @@ import {
   watchQueue,
 } from '../multicast/multicast.ts';
 import { holdEarly, isEarlyDue, onEarlyDeadline, takeEarly } from '../multicast/early.ts';
-import { isMajoritySilent } from '../multicast/majority.ts';
+import { isMajoritySilent, reportSecured } from '../multicast/majority.ts';
 import type { ViewTable } from '../views/view-table.ts';
 import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcluded } from '../views/sides.ts';
 import {
@@ -640,6 +640,8 @@ function onLifecycleDeadline(group: GroupState, key: DeadlineKey): void {
       return onOpenDeadline(group);
     case 'founders': // the expected members of a new group have not joined in time
       return onFoundersDeadline(group);
+    case 'receipts': // no running group has found this new one
+      return reportSecured(group);
     case 'meet': // periodic: announces this group to nodes outside it
       return onMeetDeadline(group);
     case 'overtake': // the next view change to overtake a rival is due (see `endStep`)

@@ -181,6 +181,8 @@ interface StateHead {
   readonly isBlank?: boolean | undefined;
   /** The most recent members that have left or were declared dead. */
   readonly departed?: { readonly members: readonly { readonly id: NodeId }[] } | undefined;
+  /** Set while a group that was created without seeds holds its receipts: how much longer it does so. */
+  readonly receiptsInMs?: number | undefined;
 }
 const stateHead = converted(
   message({
@@ -193,6 +195,7 @@ const stateHead = converted(
     ageMs: optional(counter(7)),
     isBlank: optional(bool(8)),
     departed: optional(nested(9, message({ members: list(1, formerMember) }))),
+    receiptsInMs: optional(counter(10)),
   }),
   ({ hash: [hashHigh, hashLow], ...rest }: StateHead) => ({ ...rest, hashHigh, hashLow }),
   ({ hashHigh, hashLow, ...rest }) => ({ ...rest, hash: [hashHigh | 0, hashLow | 0] as const }),

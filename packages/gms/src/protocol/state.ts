@@ -162,6 +162,8 @@ export interface MachineOptions {
   readonly random: Random;
   /** Whether names are unique, so that a new member may replace a silent member with the same name. */
   readonly hasUniqueNames?: boolean;
+  /** Whether no earlier member can have had this address, so that no running group is looking for it. */
+  readonly isAddressNew?: boolean;
   /** Whether the application keeps no state, so that this member neither needs nor provides one. */
   readonly isStateless?: boolean;
   /** Whether an aborted transfer leaves the application's state unchanged. */
@@ -197,6 +199,7 @@ export type DeadlineKey =
   | 'outdated' // a member with an outdated state asks the others who has the state
   | 'open' // a group that has enough members starts to accept messages
   | 'founders' // a new group stops waiting for its expected members, and fails the waiting multicasts
+  | 'receipts' // a group that was created without seeds stops holding its receipts
   | 'meet' // a member announces its group to nodes outside it
   | 'recover' // a minority may continue as a new group
   | 'overtake' // a member starts a flush, so that its view becomes newer than those of its `rivals`

@@ -454,17 +454,19 @@ function donate(group: GroupState, to: Address, transfer: number): void {
 
   const { log } = group;
   // Besides the state's position, the head tells the new member what it could not know: how many of each sender's
-  // messages the state includes (`requests`), whether the group accepts messages (`isOpen`), how old the group is, and
-  // which former members have left or were declared dead (`departed`).
+  // messages the state includes (`requests`), whether the group accepts messages (`isOpen`), how old the group is,
+  // which former members have left or were declared dead (`departed`), and for how long the group holds its receipts.
   const { delivered: sequence, counts, hash } = log;
   const ageMs = Math.max(0, Math.floor(group.now - group.foundedAt));
   const head = { transfer, sequence, hash: hash.state, requests: counts.list(), isOpen: group.opening.isOpen, ageMs };
   const departedIds = [...group.meeting.departed.keys()];
+  const receiptsInMs = Math.ceil((group.deadlines.get('receipts') ?? group.now) - group.now);
   send(group, to, {
     kind: 'state-head',
     ...head,
     ...((isBlank(group) || group.outdated !== undefined) && { isBlank: true }),
     ...(departedIds.length > 0 && { departed: { members: departedIds.map((id) => ({ id })) } }),
+    ...(receiptsInMs > 0 && { receiptsInMs }),
   });
 
   const id = donor.nextId++;

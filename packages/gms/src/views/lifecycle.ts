@@ -62,7 +62,7 @@ import {
 import type { ControlBody, GroupMessage, PresenceBody, Proposal } from '../protocol/messages.ts';
 import { beginDeliveries, confirmView, deliver, queueView, stopMulticast } from '../multicast/multicast.ts';
 import { clearEarly } from '../multicast/early.ts';
-import { learnSecured, reportSecured } from '../multicast/majority.ts';
+import { areReceiptsHeld, learnSecured, reportSecured } from '../multicast/majority.ts';
 import { RequestCounts, Log } from '../multicast/log.ts';
 import { changeBetween, firstChange, ViewTable } from './view-table.ts';
 import { hashText } from '../multicast/order-hash.ts';
@@ -95,6 +95,8 @@ export const lastVoteMs = 1_000;
 const backlogMs = 300;
 /** A smaller backlog is not worth dropping, because it delays the vote less than a reset of the links would. */
 const backlogBytesMin = 16_384;
+/** For how many times `meetMs` a group that was created without seeds holds its receipts. */
+const heldMeetings = 3;
 const nobodyLeft = 'nobody is left who has the state';
 
 type StateHead = Extract<ControlBody, { kind: 'state-head' }>;
@@ -145,7 +147,8 @@ function mustDecline({ own, search }: GroupState, epoch: number, nextRequest: nu
 
 /**
  * Starts a join. A node that knows no other address creates the group immediately, unless its options make it wait for
- * others.
+ * others. It may be the restarted first member of a group that is still running, to which the new group would lose its
+ * messages. That group contacts this address every `meetMs`, so the new group holds its receipts for a few such rounds.
  */
 export function joinGroup(group: GroupState, seeds: readonly Address[], founding: Founding): void {
   if (group.phase === 'joining' && group.search.isCancelled) endSearch(group);
@@ -153,8 +156,9 @@ export function joinGroup(group: GroupState, seeds: readonly Address[], founding
   group.founding = founding;
   learnContacts(group, seeds);
   const knowsNobody = seeds.every((seed) => seed === group.self.address);
-  if (knowsNobody && founding.expect === 1 && founding.joinOnly !== true) return foundGroup(group);
-  beginSearch(group, seeds);
+  if (!knowsNobody || founding.expect !== 1 || founding.joinOnly === true) return beginSearch(group, seeds);
+  if (!group.options.isAddressNew) group.deadlines.set('receipts', group.now + heldMeetings * group.config.meetMs);
+  foundGroup(group);
 }
 
 /** Replaces the arguments of `joinGroup` as the lookup of the seeds proceeds. The node may be a member by now. */
@@ -393,6 +397,7 @@ function settle(group: GroupState, table: ViewTable, head: StateHead): void {
   group.kept = undefined;
   group.foundedAt = Math.min(group.foundedAt, group.now - ageMs);
   learnOpening(group, isOpen);
+  if (head.receiptsInMs !== undefined) group.deadlines.set('receipts', group.now + head.receiptsInMs);
   for (const { id } of head.departed?.members ?? []) forgetMember(group, id, 'left');
   group.wasExcluded = false;
 
@@ -489,8 +494,7 @@ function forgetView(group: GroupState): void {
   resetMembership(group);
   stopTransfer(group);
   clearEarly(group);
-  group.deadlines.delete('meet');
-  group.deadlines.delete('open');
+  for (const key of ['meet', 'open', 'receipts'] as const) group.deadlines.delete(key);
   group.table = undefined;
   group.isSettled = false;
   // Treat all of this member's remaining messages as unsent, because the others may never have received them.
@@ -543,15 +547,16 @@ export function leaveGroup(group: GroupState): void {
 }
 
 /**
- * Called after all inputs of a step. Asks to leave once the leader has ordered all of this member's messages, or the
- * leave is overdue. Ends immediately if there is nobody to notify.
+ * Called after all inputs of a step. Asks to leave once the leader has ordered all of this member's messages and no
+ * receipts are held, or the leave is overdue. Ends immediately if there is nobody to notify.
  */
 export function leaveWhenSent(group: GroupState): void {
   const { table, phase, self, own, isSettled } = group;
   if (group.leave.stage === 'none' || phase === 'departing' || phase === 'left' || isLeaving(group)) return;
   if (phase === 'joining' && mayBeCounted(group, group.now)) return cancelJoin(group);
   if (phase !== 'member') return endMembership(group);
-  if (table === undefined || (isSettled && !own.isDrained && !isLeaveOverdue(group))) return;
+  const isSending = isSettled && (!own.isDrained || areReceiptsHeld(group));
+  if (table === undefined || (isSending && !isLeaveOverdue(group))) return;
   if (table.size === 1) return endMembership(group);
   askToLeave(group, self.id);
   announceLeave(group, table);

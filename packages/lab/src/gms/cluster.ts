@@ -88,7 +88,9 @@ export class GmsMember {
     const detector = createHeartbeatDetector({ links, id: this.id, clock, config: { ...fastHeartbeat, ...heartbeat } });
 
     const defer = (run: () => void): void => void clock.wakeAt(clock.now(), run);
-    const ports = { links: detector.links, detector, clock, random, logger: this.#logger(host.logger), defer };
+    const logger = this.#logger(host.logger);
+    const isAddressNew = host.incarnation === 1;
+    const ports = { links: detector.links, detector, clock, random, logger, defer, isAddressNew };
     const state = this.#stateTransfer();
     this.group = createGroup(ports, {
       name: host.name,

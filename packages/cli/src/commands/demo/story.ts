@@ -71,7 +71,8 @@ async function startCluster({ dir, count, signal, narrator }: StoryOptions) {
     dir,
     count,
     basePort: 0, // use any free ports
-    template: { roles: [...roles] },
+    // The first node holds its receipts for three times `meetMs`, which must be over before the first act sends.
+    template: { roles: [...roles], roleOptions: { gms: { member: { meetMs: 100 } } } },
     logFormat: 'pretty',
     timeoutMs: upTimeoutMs,
     signal,

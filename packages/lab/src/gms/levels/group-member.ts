@@ -48,7 +48,8 @@ export function realMember(environment: MemberEnvironment): LevelMember {
   });
   const links = createLinks({ transport, clock, random, logger });
   const defer = (callback: () => void): void => void clock.wakeAt(clock.now(), callback);
-  const group = createGroup({ links, detector, clock, random, logger, defer }, { name, id: name, delivery, state });
+  const ports = { links, detector, clock, random, logger, defer, isAddressNew: true };
+  const group = createGroup(ports, { name, id: name, delivery, state });
   group.on('view', ({ view }) => {
     const members = view.members.map((other) => other.name);
     tell({ type: 'install', view: { id: view.id, members, leader: members[0] as string } });
