@@ -685,6 +685,10 @@ class GroupNode implements LocalGroup<unknown> {
         return this.#report(gmsError('GMS_TRANSFER_UNFINISHED'));
       // A donation is one transfer of this member's state to a new member. `draw` asks for its next chunk.
       case 'capture':
+        // The machine can't check this itself, because the message may have been delivered in the same step.
+        if (effect.needsAll && this.#machine.hasSkipped) {
+          return void this.#driver.push({ type: 'capture-failed', donation: effect.donation, hasSkipped: true });
+        }
         return this.#captures.capture(effect.donation);
       case 'draw':
         return this.#captures.draw(effect.donation);
@@ -806,7 +810,7 @@ class GroupNode implements LocalGroup<unknown> {
     } catch (cause) {
       this.#logger.log('warn', 'gms.undecoded', { sequence, sender, reason: causeText(cause) });
       this.#report(callbackError(`Decoding message ${sequence} of ${sender}`, cause));
-      return this.#machine.noteDropped('undecoded');
+      return this.#machine.noteSkipped();
     }
     this.#listeners.emit({ type: 'message', sequence, view, sender, payload });
   }

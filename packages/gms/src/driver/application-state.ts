@@ -147,7 +147,7 @@ export class Captures {
   #fail(donation: number, error: GrpError): void {
     this.end(donation);
     this.#report(error);
-    this.#ports.push({ type: 'capture-failed', donation });
+    this.#ports.push({ type: 'capture-failed', donation, hasSkipped: this.#ports.listeners.isStateIncomplete });
   }
 
   #report(error: GrpError): void {

@@ -310,6 +310,17 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.meeting.departed.get(id) === 'dead';
   }
 
+  /** Whether the application has skipped a message since it last restored a state. */
+  get hasSkipped(): boolean {
+    return this.#group.hasSkipped;
+  }
+
+  /** Records that the application has skipped a delivered message, because it could not be decoded. */
+  noteSkipped(): void {
+    this.#group.hasSkipped = true;
+    drop(this.#group, 'undecoded');
+  }
+
   /** Counts a received message that could not be used. */
   noteDropped(why: string): void {
     drop(this.#group, why);
@@ -408,7 +419,7 @@ function handleStateInput(group: GroupState, input: Input): void {
     case 'chunk':
       return onCaptured(group, input.donation, input.bytes, input.isLast);
     case 'capture-failed':
-      return onCaptureFailed(group, input.donation);
+      return onCaptureFailed(group, input);
     case 'restoring':
       return onStateRestoring(group, input.transfer);
     case 'consumed':

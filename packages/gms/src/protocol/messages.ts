@@ -314,6 +314,8 @@ export const controlBody = union({
        * has no such state.
        */
       keptUntil: optional(counter(4)),
+      /** Whether a receiver that has skipped a message must refuse, because another member may have skipped none. */
+      needsAll: optional(bool(5)),
     }),
   ],
   'state-head': [23, stateHead],
@@ -324,8 +326,17 @@ export const controlBody = union({
   /**
    * The donor refuses or aborts a transfer. `hasNone` means that it has no state to offer, so the receiver need not
    * wait for it to get one. `isFinal` is set in that case and after a failed capture, but receivers ignore it.
+   * `hasSkipped` means that the donor's state lacks a message.
    */
-  'state-refused': [26, message({ transfer: uint(1), isFinal: choice(2, [false, true]), hasNone: optional(bool(3)) })],
+  'state-refused': [
+    26,
+    message({
+      transfer: uint(1),
+      isFinal: choice(2, [false, true]),
+      hasNone: optional(bool(3)),
+      hasSkipped: optional(bool(4)),
+    }),
+  ],
   /**
    * Tells a node outside the view that the group exists. Two groups of the same name also use this message to decide
    * which of them continues (meeting.ts).

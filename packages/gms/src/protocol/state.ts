@@ -59,6 +59,8 @@ export class GroupState {
   readonly own: SendQueue;
   /** Whether this member has the state. Only then does it send and deliver messages, or act as a donor. */
   isSettled = false;
+  /** Whether the application has skipped a message that it could not decode, since it last restored a state. */
+  hasSkipped = false;
   /** Describes the state that the application holds while this member is not settled. */
   kept: KeptState | undefined;
   /** The sequence number at which the state started out blank. It stays blank until a later message is delivered. */
@@ -602,6 +604,8 @@ class IncomingTransfer {
   readonly refused = new Set<NodeId>();
   /** The members that have responded in this view that they have no state. */
   readonly stateless = new Set<NodeId>();
+  /** The members that have responded in this view that their state lacks a message. */
+  readonly skippers = new Set<NodeId>();
   /** Whether no other member has a state, so that only the donor's position in the message order is taken over. */
   isBare = false;
 }
@@ -610,7 +614,7 @@ class IncomingTransfer {
 class DonorState {
   readonly donations = new Map<number, Donation>();
   /** Requests for the state that have not been started yet. At most `stateDonationsMax` donations run at a time. */
-  requests: { readonly from: Address; readonly transfer: number }[] = [];
+  requests: { readonly from: Address; readonly transfer: number; readonly needsAll: boolean }[] = [];
   nextId = 1;
 }
 
@@ -683,7 +687,8 @@ export type Input =
   | { readonly type: 'flush' }
   /** The next chunk of a captured state, in response to the effect `draw`. */
   | { readonly type: 'chunk'; readonly donation: number; readonly bytes: Uint8Array; readonly isLast: boolean }
-  | { readonly type: 'capture-failed'; readonly donation: number }
+  /** With `hasSkipped`, the state was not captured because it lacks a message. */
+  | { readonly type: 'capture-failed'; readonly donation: number; readonly hasSkipped: boolean }
   /** The application has started to restore the received state. */
   | { readonly type: 'restoring'; readonly transfer: number }
   /** The application has processed this many more bytes of the received state. */
@@ -750,8 +755,8 @@ export type Effect =
   | { readonly type: 'count'; readonly peer: Address }
   /** Drops the link to this peer, together with all messages that are queued for it. */
   | { readonly type: 'forget'; readonly peer: Address }
-  /** Captures the application's state as it is now. */
-  | { readonly type: 'capture'; readonly donation: number }
+  /** Captures the application's state as it is now. With `needsAll`, fails if the application has skipped a message. */
+  | { readonly type: 'capture'; readonly donation: number; readonly needsAll: boolean }
   /** Asks for the next chunk of a captured state, which arrives as the input `chunk`. */
   | { readonly type: 'draw'; readonly donation: number }
   | { readonly type: 'end-capture'; readonly donation: number }

@@ -17,6 +17,9 @@
 // A transfer cannot be resumed. If the donor refuses, fails or stays silent, the receiver starts again, with a
 // different donor if there is one. `group.incoming` is the receiver's data, and its `transfer` numbers the attempts.
 //
+// A member that could not decode a message has "skipped" it. The receiver takes the state of such a member only if no
+// other member can have a complete one (`askDonor`).
+//
 // There may be nobody who has the group's state, for example because the other members are "stateless": their
 // applications have not set the option `state`. If all other members respond that they have none, the receiver does a
 // "bare" transfer. It takes only the donor's position in the message order, and its application continues with what it
@@ -38,7 +41,7 @@ import type { Stamp } from '../protocol/frames.ts';
 import { Log, RequestCounts } from '../multicast/log.ts';
 import { ping } from '../multicast/multicast.ts';
 import type { ViewTable } from '../views/view-table.ts';
-import { emit, send, type Donation, type GroupState } from '../protocol/state.ts';
+import { emit, send, type Donation, type GroupState, type Input } from '../protocol/state.ts';
 
 type Head = Extract<ControlBody, { kind: 'state-head' }>;
 type Request = Extract<ControlBody, { kind: 'state-request' }>;
@@ -62,6 +65,7 @@ export function beginTransfer(group: GroupState): void {
   const { incoming } = group;
   incoming.refused.clear();
   incoming.stateless.clear();
+  incoming.skippers.clear();
   incoming.aloneSince = undefined;
   askDonor(group);
 }
@@ -115,12 +119,14 @@ export function onStateChunk(group: GroupState, from: Address, { transfer, bytes
  * The donor has refused or aborted the transfer. `hasNone` means that it has no state to offer, so the next member is
  * asked immediately. Other refusals are treated as temporary. The message's `isFinal` is ignored.
  */
-export function onStateRefused(group: GroupState, from: Address, { transfer, hasNone, epoch }: Refusal): void {
+export function onStateRefused(group: GroupState, from: Address, refusal: Refusal): void {
   const { incoming } = group;
+  const { transfer, hasNone, hasSkipped, epoch } = refusal;
   if (!isFromDonor(group, from, transfer) || incoming.donor === undefined) return;
   // A response from an earlier view is stale, because the donor may have received a state since then.
   const donorHasNoState = hasNone === true && epoch === group.table?.view.id;
   (donorHasNoState ? incoming.stateless : incoming.refused).add(incoming.donor);
+  if (hasSkipped === true) incoming.skippers.add(incoming.donor);
   // Clear the donor first, so that `abortTransfer` does not cancel a transfer that the donor has already ended.
   incoming.donor = undefined;
   abortTransfer(group);
@@ -204,6 +210,7 @@ export function onStateRestored(group: GroupState, transfer: number, isOk: boole
 
   const { sequence, requests, hash, ageMs = 0 } = incoming.head;
   if (!isOk) return false;
+  group.hasSkipped = false;
   // After a bare transfer, the application still has its own state. That is blank unless it has a usable kept state,
   // for which `keptUntil` is above 0.
   const staysBlank = incoming.isBare ? keptUntil(group) === 0 : incoming.head.isBlank === true;
@@ -261,6 +268,7 @@ export function checkStateCut(group: GroupState, table: ViewTable): void {
   const { incoming } = group;
   // Members that had no state may since have received it from a member that is now gone.
   incoming.stateless.clear();
+  incoming.skippers.clear();
   // An `ack` from the previous view is ignored, so an outstanding ping would never be answered.
   incoming.ping = undefined;
   if (incoming.head === undefined || incoming.head.sequence <= table.proposal.cut) return;
@@ -291,7 +299,13 @@ function askDonor(group: GroupState): boolean {
 
   const others = table.view.members.filter((_, rank) => rank !== table.selfRank);
   incoming.isBare = others.every(({ id }) => incoming.stateless.has(id));
-  const live = others.filter(({ id }) => !isOut(group, id) && (incoming.isBare || !incoming.stateless.has(id)));
+  const holders = others.filter(({ id }) => incoming.isBare || !incoming.stateless.has(id));
+  // Insist on a state with all messages while an old member may have one. If all have skipped a message, as when nobody
+  // can decode it, any state has to do.
+  const needsState = !incoming.isBare && group.options.isStateless !== true;
+  const complete = holders.filter(({ id }) => !incoming.skippers.has(id));
+  const needsAll = needsState && complete.some(({ id }) => table.isOldMember(table.rankOf(id)));
+  const live = (needsAll ? complete : holders).filter(({ id }) => !isOut(group, id));
   const oldMembers = live.filter(({ id }) => table.isOldMember(table.rankOf(id)));
   // Prefer members that were in the previous view. If none is left, another new member may have the state by now.
   const eligible = oldMembers.length > 0 ? oldMembers : live;
@@ -321,8 +335,7 @@ function askDonor(group: GroupState): boolean {
 
   // With `needsState`, a donor that has no state must refuse. `keptUntil` tells the donor how recent this member's kept
   // state is (0 if there is none).
-  const request = { kind: 'state-request', transfer: incoming.transfer } as const;
-  const needsState = !incoming.isBare && group.options.isStateless !== true;
+  const request = { kind: 'state-request', transfer: incoming.transfer, ...(needsAll && { needsAll }) } as const;
   send(group, donor.address, needsState ? { ...request, needsState, keptUntil: keptUntil(group) } : request);
   return true;
 }
@@ -371,7 +384,7 @@ function isFromDonor(group: GroupState, from: Address, transfer: number): boolea
 
 /** Queues a request for `startDonations`, or refuses it. */
 export function onStateRequest(group: GroupState, from: Address, message: Request): void {
-  const { transfer, needsState } = message;
+  const { transfer, needsState, needsAll = false } = message;
   const { donor } = group;
   // A new request replaces any earlier request from the same member.
   donor.requests = donor.requests.filter((request) => request.from !== from);
@@ -382,7 +395,7 @@ export function onStateRequest(group: GroupState, from: Address, message: Reques
     return send(group, from, { kind: 'state-refused', transfer, isFinal: true, hasNone: true });
   }
   if (group.isSettled && donor.requests.length < group.config.membersMax) {
-    donor.requests.push({ from, transfer });
+    donor.requests.push({ from, transfer, needsAll });
   } else send(group, from, { kind: 'state-refused', transfer, isFinal: false });
 }
 
@@ -413,12 +426,20 @@ export function onCaptured(group: GroupState, id: number, bytes: Uint8Array, isL
   sendSlices(group, donation);
 }
 
-export function onCaptureFailed(group: GroupState, id: number): void {
+export function onCaptureFailed(
+  group: GroupState,
+  { donation: id, hasSkipped }: Extract<Input, { type: 'capture-failed' }>,
+): void {
   const { donor } = group;
   const donation = donor.donations.get(id);
   if (donation === undefined) return;
   donor.donations.delete(id);
-  send(group, donation.to, { kind: 'state-refused', transfer: donation.transfer, isFinal: true });
+  send(group, donation.to, {
+    kind: 'state-refused',
+    transfer: donation.transfer,
+    isFinal: true,
+    ...(hasSkipped && { hasSkipped }),
+  });
 }
 
 /**
@@ -429,7 +450,7 @@ export function startDonations(group: GroupState): void {
   const { donor } = group;
   while (donor.requests.length > 0 && donor.donations.size < group.config.stateDonationsMax) {
     const request = donor.requests.shift();
-    if (request !== undefined) donate(group, request.from, request.transfer);
+    if (request !== undefined) donate(group, request);
   }
 }
 
@@ -446,7 +467,7 @@ export function keepDonations(group: GroupState, table: ViewTable | undefined): 
 }
 
 /** Starts a donation: sends `state-head`, and asks the application to capture its state and provide the first chunk. */
-function donate(group: GroupState, to: Address, transfer: number): void {
+function donate(group: GroupState, { from: to, transfer, needsAll }: GroupState['donor']['requests'][number]): void {
   const { donor } = group;
   for (const older of Array.from(donor.donations.values())) if (older.to === to) endDonation(group, older.id);
   const { stateWindowBytes: credit } = group.config;
@@ -471,7 +492,7 @@ function donate(group: GroupState, to: Address, transfer: number): void {
 
   const id = donor.nextId++;
   donor.donations.set(id, { id, to, transfer, credit, slices: [], isDrawing: true });
-  emit(group, { type: 'capture', donation: id });
+  emit(group, { type: 'capture', donation: id, needsAll });
   emit(group, { type: 'draw', donation: id });
 }
 

@@ -262,12 +262,12 @@ function reportDead(group: GroupState, table: ViewTable): void {
 }
 
 /**
- * If this survivor has no state, asks the next survivor (in a ring) to continue the group. Returns whether it has sent
- * that request. If a survivor without the state continued the group, restarted nodes could join and apply messages to
- * their empty states before the survivor with the state had joined.
+ * If this survivor has no state or has skipped a message, asks the next survivor (in a ring) to continue the group.
+ * Returns whether it has sent that request. If a survivor without the state continued the group, restarted nodes could
+ * join and apply messages to their empty states before the survivor with the state had joined.
  */
 function passRecovery(group: GroupState, table: ViewTable): boolean {
-  if (hasState(group)) return false;
+  if (hasState(group) && !group.hasSkipped) return false;
   const { members } = table.view;
   const inTurn = [...members.slice(table.selfRank + 1), ...members.slice(0, table.selfRank)];
   const next = inTurn.find(({ id }) => !isOut(group, id));
