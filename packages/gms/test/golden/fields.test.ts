@@ -66,9 +66,19 @@ const bodies: readonly ControlBody[] = [
 
 const golden = JSON.parse(readFileSync(new URL('./fields-v1.json', import.meta.url), 'utf8')) as Record<string, string>;
 
-test.each(bodies)('$kind', (body) => {
+/** The fields that 0.10.0 does not have, and skips. */
+const addedBodies: readonly ControlBody[] = [
+  { kind: 'state-request', transfer: 1, needsAll: true },
+  { kind: 'state-head', transfer: 1, sequence: 7, hash: [1, -2], requests: [], receiptsInMs: 900 },
+  { kind: 'state-refused', transfer: 1, isFinal: true, hasSkipped: true },
+];
+
+test.each([
+  ...bodies.map((body) => ({ name: body.kind, body })),
+  ...addedBodies.map((body) => ({ name: `${body.kind}, added fields`, body })),
+])('$name', ({ name, body }) => {
   const message = { ...body, lineage: 7, epoch: 3 };
-  const stored = Uint8Array.from(Buffer.from(golden[body.kind] ?? '', 'hex'));
+  const stored = Uint8Array.from(Buffer.from(golden[name] ?? '', 'hex'));
   expect(decode(stored)).toEqual(message);
   expect(encode(message)).toEqual(stored);
 });
