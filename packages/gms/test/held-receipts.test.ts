@@ -3,6 +3,13 @@ import { expect, test } from 'vitest';
 import { Lists } from './support/lists.ts';
 import { outcome } from './support/world.ts';
 
+/** All members are in their second process, because in these worlds the first one knows that its address is new. */
+function restarted(names: readonly string[]): Lists {
+  const lists = new Lists(names);
+  for (const name of names) lists.world.crash(name);
+  return lists;
+}
+
 /** Returns how the multicast ends, and how long that takes. */
 async function timedSend(lists: Lists, name: string): Promise<[string | Error, number]> {
   const startedAt = lists.world.now;
@@ -24,7 +31,7 @@ test.each([0, 3_000, 40_000])('a first member that restarts after %i ms gets no 
 });
 
 test('a new group delivers immediately, and all its members get their receipts after three seconds', async () => {
-  const lists = new Lists(['a', 'b']);
+  const lists = restarted(['a', 'b']);
   const { world } = lists;
   await outcome(world, Promise.all([lists.join('a', []), lists.join('b', ['a'])]));
   const results: string[] = [];
@@ -36,14 +43,14 @@ test('a new group delivers immediately, and all its members get their receipts a
 });
 
 test('a group that was created after a search holds no receipts', async () => {
-  const lists = new Lists(['a', 'b']);
+  const lists = restarted(['a', 'b']);
   const { world } = lists;
   await outcome(world, Promise.all(world.names.map((name) => lists.join(name, world.names, { expect: 1 }))));
   expect(await timedSend(lists, 'a')).toEqual(['delivered', expect.toSatisfy((ms: number) => ms < 500)]);
 });
 
 test('a leave waits for held receipts', async () => {
-  const lists = new Lists(['a']);
+  const lists = restarted(['a']);
   const { world } = lists;
   await outcome(world, lists.join('a', []));
   const [result] = (await outcome(world, Promise.all([lists.send('a', 'eggs'), world.node('a').leave()]))) as unknown[];
@@ -51,7 +58,7 @@ test('a leave waits for held receipts', async () => {
 });
 
 test('a member that has not called multicast leaves a new group immediately', async () => {
-  const lists = new Lists(['a']);
+  const lists = restarted(['a']);
   const { world } = lists;
   await outcome(world, lists.join('a', []));
   await outcome(world, world.node('a').leave());

@@ -108,6 +108,7 @@ export class Ring {
       config: this.#config,
       random: this.random.fork(member.id),
       frameBytes,
+      isAddressNew: run === 1,
     });
     this.peers.set(name, {
       name,

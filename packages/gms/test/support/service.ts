@@ -94,6 +94,7 @@ export class Service {
       random,
       logger,
       resolve,
+      isAddressNew: incarnation === 1,
       ...defined({ defer }),
     };
     const group = createGroup(ports, { name, id, onError: ({ code }) => void problems.push(code), ...member?.(name) });

@@ -51,7 +51,11 @@ export function groupWorld(
       const defer = (run: () => void): void => void clock.wakeAt(clock.now(), run);
       const own = name.startsWith('deaf') ? withoutComparisons(detector.links) : detector.links;
       const ports = { links: own, detector, clock, random, logger: warnings ? warningsTo(warnings) : logger, defer };
-      return createGroup({ ...ports, ...defined({ resolve: resolverOf?.(clock) }) }, { name, id, ...options(name) });
+      const resolve = resolverOf?.(clock);
+      return createGroup(
+        { ...ports, isAddressNew: incarnation === 1, ...defined({ resolve }) },
+        { name, id, ...options(name) },
+      );
     },
   });
 }
