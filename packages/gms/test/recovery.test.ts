@@ -1,7 +1,9 @@
 // A member that has lost its majority continues as a new group only if its old group cannot still be running.
+import type { NodeId } from '@grp/core';
 import { describe, expect, test } from 'vitest';
 import type { LocalGroup } from '../src/index.ts';
 import { Lists } from './support/lists.ts';
+import { crashNoticed, wholeRing } from './support/small.ts';
 import { addressOf, groupWorld, outcome } from './support/world.ts';
 
 /** Forms a group as the guide recommends for production. `restart` starts a member again in the same way. */
@@ -35,7 +37,7 @@ describe('a member that was cut off', () => {
     expect(itemsOf(world.names)).toEqual(['milk,tea', 'milk,tea', 'milk,tea']);
   });
 
-  test('takes neither old requests to join nor a group with messages for members that have come back', async () => {
+  test('does not recover when it finds the lost members in a group with messages', async () => {
     const { lists, world, restart, itemsOf } = await production(['a', 'b', 'c']);
     const foundingIds = new Set<string | undefined>();
     world.node('b').on('view', () => foundingIds.add(world.node('b').foundingId));
@@ -109,6 +111,27 @@ describe('after a crash of the majority', () => {
     (world.node(survivor) as LocalGroup).down(['e']);
     await lists.untilWhole(['a', 'b', 'c', 'd']);
     expect(new Set(itemsOf(['a', 'b', 'c', 'd']))).toEqual(new Set(['milk']));
+  });
+
+  test('a request to join that may have been queued for long starts no recovery until its sender confirms it', () => {
+    const ring = wholeRing(2);
+    const member = { ...ring.peer('n1').member, id: 'n1#2' as NodeId };
+    crashNoticed(ring, 'n1');
+    ring.runFor(500);
+    const join = {
+      kind: 'join',
+      member,
+      nextRequest: 1,
+      group: 'test',
+      delivery: 'agreed',
+      isForwarded: false,
+    } as const;
+    ring.send('n2', { type: 'message', from: member.address, message: { ...join, lineage: 0, epoch: 0 } });
+    ring.runFor(500);
+    expect(ring.peer('n2').machine.status).toBe('blocked');
+
+    ring.start('n1', ['n2']);
+    expect(ring.runUntil(() => ring.isWhole(), 1_000)).toBe(true);
   });
 
   test('members with unique names come back on other hosts', async () => {
