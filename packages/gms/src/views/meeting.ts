@@ -217,8 +217,8 @@ function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose:
 
 // Recovery after a majority has crashed. A restarted node is a new member without the state, so the old view will never
 // have a majority again. Once every lost member has come back or has been declared dead, one survivor continues with
-// its state as a new group, and all other nodes join it. No timeout replaces that condition, because a silent member may
-// be running the group behind a partition. Without the option `expect`, only a pair recovers (`mayRecover`).
+// its state as a new group, and all other nodes join it. No timeout replaces that condition, because a silent member
+// may be running the group behind a partition. Without the option `expect`, only a pair recovers (`mayRecover`).
 
 /** Returns the lost members that have not been declared dead, without those whose return helps the group to recover. */
 export function missingOf(group: GroupState): GroupMember[] {

@@ -36,8 +36,8 @@ export function onExcluded(group: GroupState, from: Address, message: Excluded):
 
   const rank = table.rankAt(from);
   const isLater = message.epoch > table.view.id;
-  // With a majority rule, only a later view excludes. A member that still has its majority takes that only from a member
-  // of its own view. One that has lost it believes any node, because the group may have replaced all that it knows.
+  // With a majority rule, only a later view excludes. A member that still has its majority takes that only from its own
+  // view. One that has lost it believes any node, because the group may have replaced all members that it knows.
   const isCredible = rank !== undefined || group.flush.isMinority;
   if (options.quorum === 'majority' && !(isLater && isCredible)) return;
   // `survivor` means that the whole group has ended, and gives the address of the group to join instead.
