@@ -56,6 +56,7 @@ export async function openSwimRole(
     config: options.config,
     expect: options.given.expect,
     resolve: (seeds) => context.parts.resolveSeeds(seeds, { defaultPort }),
+    aliases: context.seedAliases,
     onJoined: context.noteReady,
     onFatal: context.fail,
   });

@@ -9,7 +9,7 @@ import { FakeSwim, member } from '@grp/testkit/fake-swim';
 const longest: Random = { nextU32: () => 0xff_ff_ff_ff, fork: () => longest };
 const unreachable = new GrpError({ code: 'SWIM_JOIN_FAILED', kind: 'unreachable', message: 'Nobody.' });
 
-type Extra = Partial<Pick<JoinerOptions, 'resolve' | 'expect' | 'wasMember'>>;
+type Extra = Partial<Pick<JoinerOptions, 'resolve' | 'expect' | 'wasMember' | 'aliases'>>;
 
 function setUp(seeds: readonly string[], remembered: readonly string[] = [], extra: Extra = {}) {
   const [clock, swim, logger] = [new ManualClock(), new FakeSwim(), recordingLogger()];
@@ -248,12 +248,14 @@ test('twenty missing seeds are contacted in turn, eight at a time', async () => 
 });
 
 test('a seed that is listed with another address is contacted again only after a member has ended', async () => {
-  const { joiner, swim, clock, attempts } = setUp(['a:1'], [], { resolve: asWritten });
+  const aliases = new Map();
+  const { joiner, swim, clock, attempts } = setUp(['a:1'], [], { resolve: asWritten, aliases });
   swim.onJoin = () => Promise.resolve({ contacted: ['a:1' as Address], failed: [] });
   swim.others = [member('bob'), member('cid')];
   await joiner.start();
   await clock.advance(60_000);
   expect(attempts()).toBe(2);
+  expect([...aliases.keys()]).toEqual(['a:1']);
 
   swim.others = [member('bob', { status: 'left' }), member('cid')];
   await clock.advance(60_000);

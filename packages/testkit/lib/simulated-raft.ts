@@ -47,6 +47,8 @@ interface SimulatedOptions {
   readonly founder?: Partial<FounderOptions>;
   /** Returns the nodes that the membership protocol would know about. Default: none. */
   readonly nodes?: () => Iterable<readonly [name: string, address: string]>;
+  /** The seeds that must answer before the node creates a group. Default: none. */
+  readonly seeds?: ConstructorParameters<typeof Founder>[0]['seeds'];
 }
 
 /**
@@ -57,6 +59,7 @@ export interface SimulatedServer {
   readonly server: ManagedServer;
   readonly folder: ServerFolder;
   readonly network: RaftNetwork;
+  readonly founder: Founder;
   start(): Promise<void>;
   /** Hands over the leadership, and closes the log. */
   stop(): Promise<void>;
@@ -91,7 +94,7 @@ function promiseFile({ path, system }: ServerFolder): PromiseFile {
 /** Constructs a server in the way that a real node does, but does not start it. */
 export function simulatedServer(host: SimulatedHost, options: SimulatedOptions): SimulatedServer {
   const { name, clock, random, logger } = host;
-  const { streams, marks, ports, nodes = () => [] } = options;
+  const { streams, marks, ports, nodes = () => [], seeds = { entries: [], locate: async () => [] } } = options;
   const { self: address } = streams;
   const founding: FounderOptions = { self: { name, address }, cluster: [], hasSeeds: false, ...options.founder };
   const folder = simulatedFolder(host, options.server.group, marks, options.path);
@@ -151,6 +154,7 @@ export function simulatedServer(host: SimulatedHost, options: SimulatedOptions):
       nodes,
       ask: (to, question, timeoutMs) => ask(to, { ask: 'founding', question }, timeoutMs),
       contacts: { poll: async () => {}, lookedUp: async () => {} },
+      seeds,
       onFatal: ports.onFatal,
     },
     founding,
@@ -168,6 +172,7 @@ export function simulatedServer(host: SimulatedHost, options: SimulatedOptions):
     server,
     folder,
     network,
+    founder,
     async start() {
       await finishSwap(folder);
       await founder.start();

@@ -139,6 +139,7 @@ export class OpenHost {
   /** The addresses of other members that the data directory remembers from an earlier run. */
   #remembered: readonly string[] = [];
   #membership: Membership | undefined;
+  readonly #seedAliases: HostContext['seedAliases'] = new Map();
   /** Undefined if no role is replicated. */
   #raft: RaftHost | undefined;
   /** Handles requests to check, retire or forget a departing node. Created on first use by `#openDeparture`. */
@@ -377,6 +378,7 @@ export class OpenHost {
       logger: options.logger,
       dataDir,
       membership: this.#membership,
+      seedAliases: this.#seedAliases,
       recorder,
       token: () => this.#clients.tokens.own(),
       clients: this.#clients,

@@ -10,6 +10,7 @@ import type { Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import type { KeyHolderTls } from '@grp/certificates';
 import type {
+  Address,
   Cancel,
   Clock,
   ConfigOf,
@@ -69,7 +70,10 @@ export interface CommonOptions extends OpenOptions {
    * all its addresses), or `srv:_swim._udp.example` for SRV records. The node tries them until one responds.
    */
   readonly join?: readonly string[] | undefined;
-  /** The nodes create a new Raft group only when this many of them are running (default 1). */
+  /**
+   * The nodes create a new Raft group only when this many of them are running (default 1), and every entry of `join`
+   * has answered.
+   */
   readonly expect?: number | undefined;
   /**
    * The address of the HTTP API, if a role serves it. The default is `127.0.0.1` and the base port + 7, or a free port
@@ -291,6 +295,8 @@ export interface HostContext {
   readonly dataDir: DataDir | undefined;
   /** The list of the cluster's members. Undefined if no role of this node provides one. */
   readonly membership: Membership | undefined;
+  /** The addresses of seeds that lead to a member with a different address. The role swim maintains them. */
+  readonly seedAliases: Map<Address, readonly string[]>;
   /** Records messages and events, if the node was started with `record`. */
   readonly recorder: Recorder | undefined;
   readonly clients: Clients;

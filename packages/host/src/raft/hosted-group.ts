@@ -39,6 +39,7 @@ import {
 import { foreignServerWarning, slownessWarning } from './group-reports.ts';
 import { logFolder, markSealed, nodeFormat } from './identity.ts';
 import { askNode, type NodeRequest, type ServerFacts } from './rpc.ts';
+import { locateSeed } from './seeds.ts';
 import { ownAddresses, ServerDirectory, type ServerAddresses } from './server-directory.ts';
 
 interface HostedParts extends GroupParts {
@@ -306,6 +307,7 @@ export class HostedGroup {
         nodes: () => addressesOfRole(membership, 'raft'),
         ask: (to, question, timeoutMs) => this.ask(to, { ask: 'founding', group: this.name, question }, timeoutMs),
         contacts,
+        seeds: { entries: options.seeds, locate: (entry) => locateSeed(this.#parts, entry) },
         begin: () => begin?.(self),
         onFatal: fail,
       },

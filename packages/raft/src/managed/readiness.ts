@@ -87,6 +87,11 @@ export function notReadyByFounders(awaited: readonly ServerId[], group: string):
   };
 }
 
+/** Says why an empty node creates no group while these entries of its `--join` have not answered. */
+export function awaitedSeedsText(awaited: readonly string[]): string {
+  return `every host in --join must answer first, in case one of them has data; it waits for ${awaited.join(', ')}; to do without a host, remove it from --join and restart the waiting nodes`;
+}
+
 /** Describes what a server that has lost log entries is doing or waiting for. */
 function recoveryText(
   { leader, loss }: RaftStatus,

@@ -67,6 +67,7 @@ export interface GroupHost {
   readonly server: ManagedServer;
   readonly folder: ServerFolder;
   readonly keeper: GroupManager;
+  readonly founder: SimulatedServer['founder'];
   readonly disk: Host['disk'];
   /** The applied commands. */
   commands: string[];
@@ -275,10 +276,10 @@ export class Platform {
   }
 
   /** The other nodes that the cluster file or the membership names, with their addresses. */
-  #nodesAround(name: string, { listed, cluster }: Flags): readonly (readonly [string, string])[] {
+  #nodesAround(name: string, { listed, cluster, seeds = [] }: Flags): readonly (readonly [string, string])[] {
     const { world } = this;
     const names = listed ?? this.running.filter((other) => this.flags.get(other)?.cluster === cluster);
-    return names
+    return [...new Set([...names, ...(listed === undefined ? [] : seeds)])]
       .filter((other) => other !== name && world.names.includes(other))
       .map((other) => [this.flags.get(other)?.name ?? other, world.address(other, port)]);
   }
@@ -313,6 +314,10 @@ export class Platform {
         streams: host.streams(port),
         marks: this.#marksOf(name),
         nodes,
+        seeds: {
+          entries: flags.seeds ?? [],
+          locate: async (seed) => [seed === name ? [] : [this.world.address(seed, port)]],
+        },
         founder: this.#founderOptions(name, flags),
         ports: {
           newestLevel: levelMin + 1,
@@ -363,6 +368,7 @@ export class Platform {
         server,
         folder,
         keeper: manager,
+        founder: simulated.founder,
         disk: host.disk,
         raft: undefined,
         status: () => (isPreview ? statusOf(() => oldRaft) : server.status()),

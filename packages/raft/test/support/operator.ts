@@ -147,8 +147,9 @@ export class Operator {
     for (const name of names) this.world.crash(name);
     for (const name of this.shuffled(names)) {
       const listed = way === 'file' ? { listed: names } : {};
+      const flags = { ...this.flags, ...listed, seeds: names };
       const isFirst = way === 'join' && name === names[0];
-      this.platform.start(name, isFirst ? { cluster: 'main' } : { ...this.flags, ...listed }, { disk: 'empty' });
+      this.platform.start(name, isFirst ? { cluster: 'main' } : flags, { disk: 'empty' });
       await this.world.run(this.below(2) * this.below(2_000));
     }
     await this.untilReady();

@@ -37,6 +37,8 @@ export interface JoinerOptions {
    * just because its seeds are silent.
    */
   readonly expect?: number | undefined;
+  /** The map in which the joiner keeps its aliases (see `Joiner.#aliases`), if its owner wants to read them. */
+  readonly aliases?: Map<Address, readonly string[]>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -95,10 +97,11 @@ export class Joiner {
    * example behind a load balancer. Without this map, they would look missing and be contacted in every check. Each
    * maps to the ids of the members that were live when it responded. One of those is the seed, but we don't know which.
    */
-  readonly #aliases = new Map<Address, readonly string[]>();
+  readonly #aliases: Map<Address, readonly string[]>;
 
   constructor(options: JoinerOptions) {
     this.#options = options;
+    this.#aliases = options.aliases ?? new Map();
   }
 
   /** Whether the node has joined, has started without seeds, or has decided that it is the cluster's first node. */

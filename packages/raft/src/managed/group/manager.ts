@@ -204,6 +204,12 @@ export class GroupManager {
     return peerOf(this.#state, id);
   }
 
+  /** The facts of the node at this Raft address, if it responds. */
+  factsAt(address: string): PeerFacts | undefined {
+    const peer = this.#state.peers.get(address);
+    return peer?.reach === 'answers' ? peer.facts : undefined;
+  }
+
   /** The node that currently runs the server `id`. */
   nodeOf(id: ServerId): NodeName {
     return nodeOf(this.#state, id);
