@@ -121,7 +121,7 @@ test('without --keep no backup is deleted, and the node reports the time of the 
   const node = await start(folder, 'a', { roles: ['swim', 'kv'] });
   await node.ready();
   const other = await start(folder, 'b', { roles: ['swim', 'chat'], expect: 1, join: seedOf(node) });
-  await other.ready();
+  await expect.poll(() => other.status().ready).toBe(true);
   expect((await grp('backup', dir, '--node', node.http)).code).toBe(1);
   expect(await timeAt(node)).toBeNaN();
 

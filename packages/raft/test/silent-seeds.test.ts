@@ -66,7 +66,17 @@ test('a seed without the role has answered', async () => {
   const flags = { ...joining, seeds: operator.nodes, expect: 3 };
   start(operator, ['n4'], { ...flags, lacksRole: true });
   start(operator, old, flags);
-  await operator.untilReady(old);
+  await operator.until('the group', () => old.every((name) => operator.platform.host(name).isReady()), 5_000);
+});
+
+test('a seed that is still opening its roles has not answered', async () => {
+  const operator = emptyHosts(2);
+  // Such a node responds like one without the role, but is not a member yet.
+  start(operator, ['n2'], { cluster: 'not started', lacksRole: true });
+  start(operator, ['n1'], { ...joining, seeds: operator.nodes, expect: 1 });
+  await operator.world.run(3_000);
+  expect(waitsFor(operator, 'n1')).toMatch(/it waits for n2;/);
+  expect(operator.platform.host('n1').status()).toBeUndefined();
 });
 
 test('a node that waits for a seed holds up the others, until the seed is off its list', async () => {

@@ -276,10 +276,10 @@ export class Platform {
   }
 
   /** The other nodes that the cluster file or the membership names, with their addresses. */
-  #nodesAround(name: string, { listed, cluster, seeds = [] }: Flags): readonly (readonly [string, string])[] {
+  #nodesAround(name: string, { listed, cluster }: Flags): readonly (readonly [string, string])[] {
     const { world } = this;
     const names = listed ?? this.running.filter((other) => this.flags.get(other)?.cluster === cluster);
-    return [...new Set([...names, ...(listed === undefined ? [] : seeds)])]
+    return names
       .filter((other) => other !== name && world.names.includes(other))
       .map((other) => [this.flags.get(other)?.name ?? other, world.address(other, port)]);
   }
