@@ -59,6 +59,7 @@ test('a new node joins an existing group while a seed is down', async () => {
   start(operator, ['n4'], { ...joining, expect: 3 });
   start(operator, ['n5'], { ...joining, listed: ['n1', 'n5'] });
   await operator.until('two new servers', () => ['n4', 'n5'].every((n) => operator.platform.host(n).isReady()), 5_000);
+  expect(new Set(idsOf(operator, ['n1', 'n4', 'n5'])).size).toBe(1);
 });
 
 test('a seed without the role has answered', async () => {
@@ -67,6 +68,7 @@ test('a seed without the role has answered', async () => {
   start(operator, ['n4'], { ...flags, lacksRole: true });
   start(operator, old, flags);
   await operator.until('the group', () => old.every((name) => operator.platform.host(name).isReady()), 5_000);
+  expect(operator.platform.host('n1').status()?.configuration.voters).toEqual(old);
 });
 
 test('a seed that is still opening its roles has not answered', async () => {
