@@ -139,7 +139,7 @@ export class OpenHost {
   /** The addresses of other members that the data directory remembers from an earlier run. */
   #remembered: readonly string[] = [];
   #membership: Membership | undefined;
-  readonly #seedAliases: HostContext['seedAliases'] = new Map();
+  readonly #seedAliases: InternalRoleContext['seedAliases'] = new Map();
   /** Undefined if no role is replicated. */
   #raft: RaftHost | undefined;
   /** Handles requests to check, retire or forget a departing node. Created on first use by `#openDeparture`. */
@@ -317,6 +317,7 @@ export class OpenHost {
       ...this.#context(),
       host,
       raft,
+      seedAliases: this.#seedAliases,
       service: this.#service,
       network: () => networks.of(name) ?? throwInvalid('to use the network, its definition needs a port'),
       networkOf: (other) => networks.of(other.definition.name),
@@ -357,6 +358,7 @@ export class OpenHost {
       ...this.#context(),
       network,
       forwarding: this.#forwarding,
+      seedAliases: this.#seedAliases,
       isDiskFull: () => this.#resources.disk?.problem() !== undefined,
       forget: async (group, node) => (await this.#openDeparture()).forgetIn(group, node),
     });
@@ -378,7 +380,6 @@ export class OpenHost {
       logger: options.logger,
       dataDir,
       membership: this.#membership,
-      seedAliases: this.#seedAliases,
       recorder,
       token: () => this.#clients.tokens.own(),
       clients: this.#clients,

@@ -295,8 +295,6 @@ export interface HostContext {
   readonly dataDir: DataDir | undefined;
   /** The list of the cluster's members. Undefined if no role of this node provides one. */
   readonly membership: Membership | undefined;
-  /** The addresses of seeds that lead to a member with a different address. The role swim maintains them. */
-  readonly seedAliases: Map<Address, readonly string[]>;
   /** Records messages and events, if the node was started with `record`. */
   readonly recorder: Recorder | undefined;
   readonly clients: Clients;
@@ -325,6 +323,8 @@ export interface RaftContext extends HostContext {
     /** Returns a second candidate for other servers to test, if this node cannot test its ports itself. */
     otherPort(role: string, port: number): number | undefined;
   };
+  /** The addresses of seeds that lead to a member with a different address. The role swim maintains them. */
+  readonly seedAliases: Map<Address, readonly string[]>;
   /** Whether the data disk is full or failing. */
   readonly isDiskFull?: () => boolean;
   /** Removes a dead node from one of this node's Raft groups, at the request of a node that does not run that group. */

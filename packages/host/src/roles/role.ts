@@ -14,7 +14,7 @@ import type { EventHub } from '../http/events.ts';
 import type { Router } from '../http/router.ts';
 import type { Registry } from '@grp/core/internal';
 import type { FaultSet } from '../network/faults.ts';
-import type { HostContext, ResolvedOptions } from '../options/options.ts';
+import type { HostContext, RaftContext, ResolvedOptions } from '../options/options.ts';
 import type { RolePort } from '../network/ports.ts';
 import type { Departure } from '../raft/departure.ts';
 import type { HostedGroup } from '../raft/hosted-group.ts';
@@ -134,6 +134,8 @@ export interface InternalRoleContext extends RoleContext {
   readonly raft: () => RaftHost;
   /** Returns what `network` returns for another role. */
   readonly networkOf: (role: Pick<Role, 'definition'>) => Network | undefined;
+  /** Where the role swim records the seeds that lead to a member with a different address. */
+  readonly seedAliases: RaftContext['seedAliases'];
   /** Access to the whole node, for front ends. It is complete only once all roles are open. */
   readonly host: HostControl;
 }
