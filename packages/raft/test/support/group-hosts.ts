@@ -305,9 +305,11 @@ export class Platform {
     const { name } = host;
     const { expect = 0, listed = [], quorumTimeoutMs, formatLevelMax, caughtUpEntries } = flags;
     const nodes = () => this.#nodesAround(name, flags);
-    const named = flags.seeds ?? flags.listed ?? (flags.join === true ? undefined : []);
-    const seeds = () =>
-      this.#nodesAround(name, { ...flags, ...(named && { listed: named }) }).map(([, address]) => address);
+    const seeds = () => {
+      // `Operator.found` takes the seeds away from running nodes, so read the current ones.
+      const named = this.flags.get(name)?.seeds ?? flags.listed ?? (flags.join === true ? undefined : []);
+      return this.#nodesAround(name, { ...flags, ...(named && { listed: named }) }).map(([, address]) => address);
+    };
     return simulatedServer(
       { ...host, name: flags.name ?? name },
       {
