@@ -57,6 +57,35 @@ describe('a member that was cut off', () => {
     expect(itemsOf(['b'])).toEqual(['milk,tea']);
   });
 
+  test('does not count a member that came back and has since joined the running group', async () => {
+    const { lists, world, restart, itemsOf } = await production(['a', 'b', 'c']);
+    const isolate = (name: string): void => {
+      world.network.heal();
+      world.network.partition([name]);
+    };
+    // The restarted member reaches only b at first.
+    const restartNextToB = async (name: string, other: string): Promise<void> => {
+      await outcome(world, world.node(name).leave());
+      world.crash(name);
+      isolate(other);
+      void restart(name);
+      await world.run(5_000);
+    };
+    isolate('b');
+    await world.run(3_000);
+    await restartNextToB('a', 'c');
+    isolate('b');
+    await lists.untilWhole(['a', 'c']);
+    await world.run(10_000);
+    expect(await outcome(world, lists.send('a', 'tea'))).toBe('delivered');
+
+    await restartNextToB('c', 'a');
+    expect(world.node('b').trouble).toMatch(/^1 of 3 members do not respond \(a\)/);
+    world.network.heal();
+    await lists.untilWhole();
+    expect(itemsOf(world.names)).toEqual(['milk,tea', 'milk,tea', 'milk,tea']);
+  });
+
   test('accepts its exclusion from a member that it has never known', async () => {
     const lists = new Lists(['a', 'b', 'c', 'd', 'e']);
     const { world } = lists;
@@ -153,6 +182,20 @@ describe('after a crash of the majority', () => {
     void world.node('a').join();
     await world.run(4_000);
     expect(world.node('a').view?.members.map(({ name }) => name)).toEqual(['b', 'a']);
+  });
+
+  test('the survivor of a pair keeps its state if the first member has restarted behind a partition', async () => {
+    const lists = new Lists(['a', 'b']);
+    const { world } = lists;
+    await lists.form(world.names);
+    world.network.partition(['b']);
+    world.crash('a', 'host');
+    await outcome(world, lists.join('a', []));
+    await outcome(world, lists.send('a', 'eggs'));
+    await world.run(15_000);
+    world.network.heal();
+    await lists.untilWhole();
+    expect(lists.process('a').items).toEqual(['milk']);
   });
 
   test('the setting recoverMs is refused', () => {

@@ -66,3 +66,14 @@ test.each([
   await lists.untilWhole();
   expect(world.names.map((name) => lists.process(name).items.join())).toEqual(Array(4).fill(items));
 });
+
+test('a recovery passes over all survivors that have skipped a message', async () => {
+  const lists = listsOf('abcdef', 'ab');
+  const { world } = lists;
+  await lists.form(world.names, { expect: 1 });
+  await outcome(world, lists.send('c', 'eggs:12'));
+  for (const name of 'def') world.crash(name, 'host');
+  for (const name of 'def') void lists.join(name, world.names, { expect: 1 });
+  await lists.untilWhole();
+  expect(world.names.map((name) => lists.process(name).items.join())).toEqual(Array(6).fill('milk,eggs:12'));
+});

@@ -320,8 +320,8 @@ class MembershipState {
   readonly suspects = new Set<NodeId>();
   /** Members that are treated as failed whatever the detector says, for example because they are too slow. */
   readonly failed = new Set<NodeId>();
-  /** Lost members that have come back without the group, and so cannot be running it elsewhere (meeting.ts). */
-  readonly returned = new Set<NodeId>();
+  /** When each lost member last showed that it is back without the group, and not running it elsewhere (meeting.ts). */
+  readonly returned = new Map<NodeId, Millis>();
   /** Members of the current or the accepted view that were declared dead. The majority is counted without them. */
   readonly downed = new Set<NodeId>();
   /** Applicants that this member has failed to reach. They cause no view change until they respond. */

@@ -24,7 +24,15 @@ import { noteHeard, noteSending } from './outsiders.ts';
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
 import { hasState } from '../transfer/kept-state.ts';
 import { foundGroup, dissolveGroup, continueAlone } from './lifecycle.ts';
-import { askIfGone, isOut, isCoordinator, detectRestart, coordinatorOf, lostMembersAt } from './membership.ts';
+import {
+  askIfGone,
+  hasReturned,
+  isOut,
+  isCoordinator,
+  detectRestart,
+  coordinatorOf,
+  lostMembersAt,
+} from './membership.ts';
 import type { PresenceState, PresenceBody } from '../protocol/messages.ts';
 import type { Stamp } from '../protocol/frames.ts';
 import type { ViewTable } from './view-table.ts';
@@ -105,9 +113,10 @@ export function onPresence(group: GroupState, from: Address, message: Presence):
   detectRestart(group, table, message.member);
   askIfGone(group, table, message.member);
   // A lost member in a group with messages has not come back, because that group may have continued this one. If it is
-  // the weaker group, it ends, and its members then ask to join.
+  // the weaker group, it ends, and its members then ask to join. The other member of a pair can't have continued alone.
+  const hasComeBack = message.history === 'empty' || isUnchangedPair(group);
   for (const { id } of lostMembersAt(group, table, message.member)) {
-    if (message.history === 'empty') group.membership.returned.add(id);
+    if (hasComeBack) group.membership.returned.set(id, group.now);
     else group.membership.returned.delete(id);
   }
   // Only coordinators negotiate. This response tells the other coordinator the address of ours.
@@ -222,9 +231,9 @@ function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose:
 
 /** Returns the lost members that have not been declared dead, without those whose return helps the group to recover. */
 export function missingOf(group: GroupState): GroupMember[] {
-  const { downed, returned } = group.membership;
+  const { downed } = group.membership;
   const lost = group.table?.view.members.filter(({ id }) => isOut(group, id) && !downed.has(id)) ?? [];
-  return mayRecover(group) ? lost.filter(({ id }) => !returned.has(id)) : lost;
+  return mayRecover(group) ? lost.filter(({ id }) => !hasReturned(group, id)) : lost;
 }
 
 /** Called after all inputs of a step. The coordinator of a minority recovers the group once no member is missing. */
@@ -276,14 +285,14 @@ function passRecovery(group: GroupState, table: ViewTable): boolean {
 }
 
 /**
- * Handles `recover` from a survivor without the state. This member continues the group if it has the state, or if its
- * own request has gone round the ring because nobody has. Otherwise, it passes the request on.
+ * Handles `recover` from a survivor without a complete state. This member continues the group if it has such a state,
+ * or if its own request has gone round the ring because nobody has. Otherwise, it passes the request on.
  */
 export function onRecover(group: GroupState): void {
   const { table, flush, meeting } = group;
   if (table === undefined || !flush.isMinority || !mayRecover(group)) return;
   const hasComeBack = meeting.passedAt !== undefined;
-  if (hasComeBack || hasState(group)) continueAlone(group);
+  if (hasComeBack || (hasState(group) && !group.hasSkipped)) continueAlone(group);
   else if (tryRepeat(group, 'recover', group.config.flushTimeoutMs)) passRecovery(group, table);
 }
 
@@ -293,6 +302,11 @@ export function onRecover(group: GroupState): void {
  * messages with a receipt are lost. So without `expect`, only the survivor of a pair recovers: the other member cannot
  * have decided a view unless this member has accepted it.
  */
-export function mayRecover({ founding, table, flush }: GroupState): boolean {
-  return founding.isCautious !== true || (table?.size === 2 && flush.accepted === undefined);
+export function mayRecover(group: GroupState): boolean {
+  return group.founding.isCautious !== true || isUnchangedPair(group);
+}
+
+/** Whether this view has two members, and this member has accepted no next view. */
+function isUnchangedPair({ table, flush }: GroupState): boolean {
+  return table?.size === 2 && flush.accepted === undefined;
 }

@@ -152,11 +152,15 @@ export function onApplication(group: GroupState, from: Address, message: JoinMes
 function checkReturn(group: GroupState, table: ViewTable, message: JoinMessage): void {
   const { returned } = group.membership;
   for (const { id } of lostMembersAt(group, table, message.member)) {
-    if (isConfirmation(table, message)) returned.add(id);
-    else if (group.flush.isMinority && !returned.has(id)) {
-      askIfOutside(group, table, table.rankOf(id) as number, message.member.address);
-    }
+    if (isConfirmation(table, message)) returned.set(id, group.now);
+    else if (group.flush.isMinority) askIfOutside(group, table, table.rankOf(id) as number, message.member.address);
   }
+}
+
+/** Whether a lost member has shown recently that it is back. If it has gone silent, it may have joined the group. */
+export function hasReturned({ membership, config, now }: GroupState, id: NodeId): boolean {
+  const silentMs = now - (membership.returned.get(id) ?? -Infinity);
+  return silentMs <= Math.max(silentRetriesMax * config.joinRetryMs, 2 * config.meetMs);
 }
 
 /** Returns the members that are out and had this node's address or, if names are unique, its name. */
