@@ -33,9 +33,9 @@ test.each([
   expect(jobs).toMatchObject([{ command: ['/bin/sh', '-c', line], hook: line }]);
 });
 
-test.each(['\u00A0', '\u202F'])('the no-break space %j in an argument is kept', async (space) => {
+test.each(['\u00A0', '\u202F'])('the no-break space %j in quotes or in a comment is accepted', async (space) => {
   const name = `Plan 10.00${space}AM.png`;
-  const jobs = await read(`a:\n  cron: '@daily'\n  command: [touch, "${name}"]\n  hook: touch '${name}'\n`);
+  const jobs = await read(`a: # b${space}c\n  cron: @daily\n  command: [touch, "${name}"]\n  hook: "touch '${name}'"\n`);
   expect(jobs).toMatchObject([{ command: ['touch', name], hook: `touch '${name}'` }]);
 });
 
@@ -43,6 +43,11 @@ test.each([
   ['a:\n\u00A0\u00A0cron: 0 2 * * *\n\u00A0\u00A0command: x\n', 2],
   ['a:\n  cron: 0 2 * * *\n  command:\u00A0x\n', 3],
   ['a:\u00A0x\n', 1],
+  ['a:\n  cron: 0 2 * * *\n  command: clean.sh uploads\u00A0--dry-run\n', 3],
+  ['a:\r\n  cron: 0 2 * * *\r\n  command: [clean.sh,\u202F--dry-run]\r\n', 3],
+  ['a:\n  cron: 0 2 * * *\n  command: |\n    cd /srv\n    clean.sh\u00A0--dry-run\n', 5],
+  ['a:\n  cron: 0 2 * * *\n  command: curl -H "Accept: text/plain"\u00A0-f http://a\n', 3],
+  ['a:\n  cron: 0\u00A02 * * *\n  command: x\n', 2],
 ])('the refusal of %j names the no-break space in line %i', async (text, line) => {
   await expect(read(text)).rejects.toMatchObject({
     code: 'CLI_JOBS_INVALID',

@@ -45,11 +45,6 @@ describe.skipIf(process.platform === 'win32')('a path from a variable or a confi
     expect(read({ GRP_DATA_DIR: given }, {}, [`--data-dir=${given}`])).toEqual([`--data-dir=${given}`]);
   });
 
-  test('a no-break space is refused in the file, where it may stand for an ordinary one', () => {
-    expect(() => read({}, { 'data-dir': 'my\u00A0data' })).toThrow('has a no-break space');
-    expect(read({ GRP_DATA_DIR: 'my\u00A0data' })).toEqual(['--data-dir=my\u00A0data']);
-  });
-
   test('~/ is refused if a directory that is really named ~ has the data', async () => {
     const before = process.cwd();
     process.chdir(await temporaryFolder());

@@ -223,7 +223,7 @@ web: { address: '127.0.0.1:80' }`;
     });
   });
 
-  test.each(['Büro\u00A02', '“a”', 'a // b'])('keeps the value %j, as YAML does', async (label) => {
+  test.each(['“a”', 'a // b'])('keeps the value %j, as YAML does', async (label) => {
     expect((await readSettings(file('kept.yaml', `label: ${label}\n`), ['label'])).flags).toEqual({ label });
   });
 
@@ -241,6 +241,7 @@ web: { address: '127.0.0.1:80' }`;
   test.each([
     ['an older code page', Buffer.from('role: a\nlabel: Büro\n', 'latin1'), 'UTF-8'],
     ['a copied fence', Buffer.from('```yaml\nlabel: a\n```\n'), 'at line 1'],
+    ['a pasted no-break space', Buffer.from('role: a\nlabel: Büro\u00A02\n'), 'line 2 has a no-break space'],
     ['nothing after a key', Buffer.from('label:\n'), 'label has no value'],
     ['null', Buffer.from('{"label": null}'), 'label has no value'],
     ['text for a number', Buffer.from('swim: { probePeriodMs: soon }'), 'swim.probePeriodMs must be a number'],

@@ -164,7 +164,7 @@ export class FlagResolver {
     if (variable) return expandPath(variable, envName(flag));
     const value = this.#config?.table[flag];
     return typeof value === 'string'
-      ? expandPath(value, `${flag} in the config file`, { isFromFile: true })
+      ? expandPath(value, `${flag} in the config file`)
       : undefined;
   }
 

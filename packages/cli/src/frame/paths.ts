@@ -18,7 +18,7 @@ const homePrefix = process.platform === 'win32' ? /^~(?=[/\\]|$)/ : /^~(?=\/|$)/
  * @param source where the value comes from, such as `GRP_DATA_DIR`
  * @throws GrpError CLI_VALUE
  */
-export function expandPath(path: string, source: string, { isFromFile = false } = {}): string {
+export function expandPath(path: string, source: string): string {
   const refusal = (problem: string, advice: string): Error => {
     const hint = mayHaveData(path)
       ? 'A path with literally this name has data. Move the data to the path that you mean, and write that path.'
@@ -30,7 +30,6 @@ export function expandPath(path: string, source: string, { isFromFile = false } 
   if (/[ \t]$/.test(path)) throw refusal('ends with a space', 'Remove the space.');
   if (/^(["']).*\1$/s.test(path)) throw refusal('has quotes around it', 'Remove the quotes.');
   if (/\$(?:HOME\b|\{HOME\})/.test(path)) throw refusal('needs a shell to expand $HOME', 'Write ~/ instead.');
-  if (isFromFile && /[\u00A0\u202F]/.test(path)) throw refusal('has a no-break space', 'Write an ordinary space.');
   if (homePrefix.test(path) && mayHaveData(path)) throw refusal('can mean two places', 'Write an absolute path.');
   return path.replace(homePrefix, () => homedir());
 }

@@ -106,7 +106,7 @@ export function completeArgv(
 
     const source = isFromFile ? `${name} in the config file` : envName(name);
     for (const text of [value].flat().map(String)) {
-      added.push(`--${name}=${isPathFlag(name, flag) ? expandPath(text, source, { isFromFile }) : text}`);
+      added.push(`--${name}=${isPathFlag(name, flag) ? expandPath(text, source) : text}`);
     }
   }
   return [...added, ...argv];

@@ -15,7 +15,7 @@ import type { GrpError } from '@grp/core';
 import { causeText, isRecord, nearestName } from '@grp/core/internal';
 import type { JobOptions } from '@grp/jobs';
 import { validateJob } from '@grp/jobs/internal';
-import { readSettings, type ProblemPlace } from '../../frame/yaml.ts';
+import { noBreakSpace, readSettings, type ProblemPlace } from '../../frame/yaml.ts';
 import { cliError } from '../../frame/errors.ts';
 import { readTextFile } from '../../frame/input.ts';
 import { shell } from '../../frame/guarded-command.ts';
@@ -150,6 +150,8 @@ function commandToQuote(value: string): string | undefined {
   // Leave a plain URL alone, and anything that starts like deliberate YAML: a quoted string, a list, a map, a block, an
   // anchor, an alias, a comment or a tag.
   if (/^(?:["'[{|>&*#]|!\S|https?:\/\/\S+(?:\s+#|$))/i.test(value)) return undefined;
+  // Only the author's own quotes may allow a no-break space.
+  if (noBreakSpace.test(value)) return undefined;
   const [beforeComment = ''] = value.split(/\s#/);
   // YAML rejects a colon before a space or at the end, and a leading @, % or backtick. It silently drops the ! of
   // `! grep …`.
