@@ -7,14 +7,14 @@
 import { fileURLToPath } from 'node:url';
 import { homedir, userInfo } from 'node:os';
 import type { GrpError } from '@grp/core';
-import { exitCodes } from '@grp/core/internal';
+import { escapeText, exitCodes } from '@grp/core/internal';
 import type { Interfaces } from '@oclif/core';
 import { argumentsBeforeSeparator, beforeSeparator, withShortHelp, wordsFirst } from './frame/argv.ts';
 import { usageError } from './frame/errors.ts';
 import { guardAgainstHangs } from './frame/hangs.ts';
 import { guardOutput } from './frame/pipes.ts';
 import { isOn, refuseTypographicFlags, wantsJson } from './frame/values.ts';
-import { jsonText, tableWidth, visibleText, wrapAdvice } from './frame/output.ts';
+import { jsonText, tableWidth, wrapAdvice } from './frame/output.ts';
 import { exitCodeOf, toGrpError } from './frame/exit.ts';
 import { builtOptions } from './source-options.ts';
 
@@ -183,10 +183,9 @@ function printError(error: GrpError, json: boolean): void {
     return;
   }
   const width = tableWidth(process.stderr);
-  // An error may quote a name that somebody else has stored, so `visibleText` keeps control characters in it from
-  // reaching the terminal.
-  const hint = error.hint === undefined ? '' : `${wrapAdvice('  ', visibleText(error.hint), width)}\n`;
-  process.stderr.write(`${wrapAdvice('grp: ', visibleText(error.message), width, '     ')}\n${hint}`);
+  // An error may quote a name that somebody else has stored. Without its control characters, it would be another name.
+  const hint = error.hint === undefined ? '' : `${wrapAdvice('  ', escapeText(error.hint), width)}\n`;
+  process.stderr.write(`${wrapAdvice('grp: ', escapeText(error.message), width, '     ')}\n${hint}`);
 }
 
 function ignore(): void {}

@@ -76,6 +76,8 @@ test('files go in and come out by the command line: from files and pipes, whole 
       { name: 'dir/ä b.txt', version: second.version },
     ],
   });
+  await putBytes(clients, 'odd/ä\u200B', Buffer.from('x'));
+  expect((await grp('dfs', 'ls', 'odd/', ...here)).stdout).toContain('odd/ä\\u200b ');
   expect((await json('versions', 'dir/ä b.txt', '-n', '5')).document).toMatchObject({
     name: 'dir/ä b.txt',
     versions: [

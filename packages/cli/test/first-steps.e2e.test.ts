@@ -225,7 +225,7 @@ test('an error prints no escape sequence of a name', async () => {
 
 test('an error shows the invisible characters of a name, and keeps its emoji', async () => {
   const { stderr } = await grp('dfs', 'a\u200Bb-é👩\u200D💻');
-  expect(stderr).toContain('a\\u{200b}b-é👩\u200D💻');
+  expect(stderr).toContain('a\\u200bb-é👩\u200D💻');
 });
 
 test('without a tracker, the messenger says how to start one', async () => {

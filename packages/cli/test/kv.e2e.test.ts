@@ -12,7 +12,7 @@ import { lookUp } from '../src/client/processes.ts';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
 import { parseTransaction } from '../src/commands/kv/transaction.ts';
 import { runHeld } from '../src/commands/kv/holding.ts';
-import { grpCommand, runGrp, startGrp } from './support/process.ts';
+import { grp, grpCommand, runGrp, startGrp } from './support/process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-kv-'));
 const kv = (...args: string[]) => {
@@ -35,6 +35,12 @@ test('keys are written, read, compared and deleted', async () => {
   expect(await kv('txn', JSON.stringify(swap))).toMatchObject({ code: 6 });
   expect(await kv('del', 'colour')).toMatchObject({ code: 0, documents: [{ deleted: 1 }] });
   expect(await kv('get', 'colour')).toMatchObject({ code: 3 });
+});
+
+test('keys that differ in an invisible character are listed as different lines', async () => {
+  await Promise.all(['user/änn', 'user/änn\r'].map((key) => kv('put', key, 'x')));
+  const { stdout } = await grp('kv', 'ls', 'user/', '--dir', dir);
+  expect(stdout).toBe('user/änn\nuser/änn\\u000d\n');
 });
 
 test('a transaction comes from stdin, and an error says where its JSON is wrong', async () => {

@@ -38,7 +38,7 @@ test('a page gets shorter until its values fit into a response', async () => {
 
 test.each([
   ['text', 'grün\n\t✓', 'grün\n\t✓'],
-  ['control characters', 'a\u001B[0m\u202E', String.raw`a\x1b[0m\u{202e}`],
+  ['control characters', 'a\u001B[0m\u202E', String.raw`a\u001b[0m\u202e`],
   ['bytes that are not UTF-8', [0x61, 0xff, 0], String.raw`a\xff\x00`],
   ['a long text', `a${'é'.repeat(shownBytesMax)}`, `a${'é'.repeat(shownBytesMax / 2 - 1)}`],
 ])('a value of %s is shown as text', async (_, value, shown) => {

@@ -68,6 +68,7 @@ export { typedArrayLevel } from './values.ts';
 export { FrameReader } from './wire/byte-reader.ts';
 export { chunksOf, frameOf } from './wire/byte-writer.ts';
 export { crc32, equalBytes, fnv1a, freeBytes, freeMemory, fromBase64, fromUtf8, hexIn, hexOf } from './wire/bytes.ts';
+export { escapeName, escapeText } from './text.ts';
 export { freeBuffer, joined, textIn, toBase64, utf8 } from './wire/bytes.ts';
 export { digestOf, digestOfBytes, digestsOfFrames, mix, stateDigest } from './wire/digest.ts';
 export { blob, blobs, bool, create, decodeShape, double, encodeShape, fixed32, hex, hexes } from './wire/fields.ts';

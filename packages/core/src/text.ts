@@ -21,7 +21,8 @@ const pictograph = String.raw`\p{Extended_Pictographic}`;
 // Matches a joiner or non-joiner, unless it is between two such letters, or is a joiner between two emoji.
 const strayJoinerSource = String.raw`[\u200C\u200D](?<!${letter}.(?=${letter}))(?<!(?:${pictograph}\uFE0F?|\p{Emoji_Modifier})\u200D(?=${pictograph}))`;
 /** Compiled on first use, because compiling it takes milliseconds. */
-let strayJoiner: RegExp | undefined;
+let compiledStrayJoiner: RegExp | undefined;
+const strayJoiner = (): RegExp => (compiledStrayJoiner ??= new RegExp(strayJoinerSource, 'gv'));
 
 // Matches text that is all printable ASCII, in which none of the patterns above can occur.
 const plain = /^[\u0020-\u007E]*$/;
@@ -42,18 +43,35 @@ export interface SanitizeOptions {
 export function sanitizeText(text: string, options: SanitizeOptions = {}): string {
   const { lines = false, lengthMax = 4_096 } = options;
   if (text.length <= lengthMax && plain.test(text)) return text; // the usual case
-  strayJoiner ??= new RegExp(strayJoinerSource, 'gv');
   // Only the first part of a long text is processed, to limit the time.
   let safe = text
     .slice(0, lengthMax * 4)
     .replaceAll('\r\n', '\n')
     .replaceAll(sequences, '')
     .replaceAll(invisible, '')
-    .replaceAll(strayJoiner, '');
+    .replaceAll(strayJoiner(), '');
   if (!lines) safe = safe.replaceAll(/[\t\n]/g, ' ');
   if (safe.length <= lengthMax) return safe;
   if (lengthMax < 1) return '';
   // Leave room for the ellipsis, and don't end with half of a surrogate pair or with a joiner.
   const cut = safe.slice(0, lengthMax - 1).replace(/[\p{Surrogate}\u200C\u200D]$/u, '');
   return `${cut}…`;
+}
+
+/** Writes each UTF-16 code unit as JSON and bash do, as in `\u000d`. */
+function escaped(character: string): string {
+  return character.replaceAll(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
+
+/** Escapes the characters that `sanitizeText` would remove. Tabs and line feeds stay. */
+export function escapeText(text: string): string {
+  return plain.test(text) ? text : text.replaceAll(invisible, escaped).replaceAll(strayJoiner(), escaped);
+}
+
+/**
+ * Returns the name of a key or a file as one line that is safe to print. Different names give different lines, so a
+ * backslash is escaped where it would read as an escape.
+ */
+export function escapeName(name: string): string {
+  return escapeText(name.replaceAll(/[\t\n]|\\(?=u[\da-f]{4})/g, escaped));
 }

@@ -1,4 +1,5 @@
 import { sanitizeText } from '@grp/core';
+import { escapeName } from '@grp/core/internal';
 import { scaled } from '@grp/testkit/long';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -169,5 +170,27 @@ describe('whatever the text', () => {
       if (sanitizeText(character) !== expected && !/[\uFFF9-\uFFFB]/.test(character)) wrong.push(point.toString(16));
     }
     expect(wrong).toEqual([]);
+  });
+});
+
+describe('a name in a listing', () => {
+  test.each([...harmless, ['a path of Windows', 'C:\\users\\new'], ['joiners in words', 'می\u200Cخواهم 👩\u200D💻']])(
+    'stays as it is: %s',
+    (_, name) => expect(escapeName(name)).toBe(name),
+  );
+
+  test('shows what cannot be seen', () => {
+    expect(escapeName('\uFEFFann\r\n\u001B[2J')).toBe(String.raw`\ufeffann\u000d\u000a\u001b[2J`);
+  });
+
+  test('is safe to print, and can be read back', () => {
+    const unit = fc.constantFrom(...'\\\t\n\r\u200D\u202E\u{E0041}ب👩a', '\uD83D', 'u000d', 'u005c');
+    fc.assert(
+      fc.property(fc.string({ unit }), (name) => {
+        const line = escapeName(name);
+        expect(sanitizeText(line)).toBe(line);
+        expect(line.replaceAll(/\\u([\da-f]{4})/g, (_, code) => String.fromCharCode(Number(`0x${code}`)))).toBe(name);
+      }),
+    );
   });
 });

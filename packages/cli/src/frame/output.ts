@@ -5,7 +5,7 @@
 // - A terminal and a pipe get different output. For a terminal, text is wrapped to fit and redrawn in place. For a
 //   pipe, each row stays on one line, so that scripts can parse it. A `width` of undefined means a pipe or a file.
 // - Names and values may come from other users, and could contain escape sequences that take over the terminal.
-//   `jsonText`, `entryText` and `visibleText` make such text safe to print.
+//   `jsonText` and `entryText` make such text safe to print.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sanitizeText } from '@grp/core';
 import type { Column, Terminal } from '@grp/host/api';
@@ -411,19 +411,4 @@ export function eventText(event: Readonly<Record<string, unknown>>, colours: Col
 
 function safe(value: unknown): string {
   return entryText(typeof value === 'string' ? value : (JSON.stringify(value) ?? ''), 1_024);
-}
-
-/**
- * Replaces control and invisible characters with their codes, such as `\u{1b}`. This is for error messages, where
- * removing them could make the message name a different file.
- */
-export function visibleText(text: string): string {
-  const isSafe = (part: string): boolean => sanitizeText(part, { lines: true, lengthMax: part.length }) === part;
-  const shown = (character: string): string =>
-    isSafe(character) ? character : `\\u{${character.codePointAt(0)?.toString(16)}}`;
-
-  // Test each whole run first, because a zero-width joiner is safe within an emoji or a word, but not on its own.
-  return text
-    .replaceAll('\r\n', '\n')
-    .replaceAll(/[^ -~\n\t]+/g, (run) => (isSafe(run) ? run : run.replaceAll(/./gsu, shown)));
 }

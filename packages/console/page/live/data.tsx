@@ -1,5 +1,6 @@
 // The live console's read-only view of the stored data: the keys of the key-value store, and the files with their
 // versions and replicas. ../../src/live/data.ts makes the requests, and `Pager` turns the pages.
+import { escapeName } from '@grp/core/internal';
 import type { NodeSummary, StatDocument } from '@grp/node/api';
 import { useSignal } from '@preact/signals';
 import { type ComponentChildren, Fragment, type JSX } from 'preact';
@@ -186,7 +187,7 @@ function Files({ files, isLocal, store }: FilesProps): JSX.Element {
   const detailsOf = (name: string): JSX.Element => (
     <>
       {!isLocal && <Replicas name={name} store={store} />}
-      <Pager noun={`versions of ${name}`} isLocal={isLocal} read={(page) => readVersions(store.ask, name, page)}>
+      <Pager noun={`versions of ${escapeName(name)}`} isLocal={isLocal} read={(page) => readVersions(store.ask, name, page)}>
         {(versions) => (
           <table class="cards">
             <Columns names={versionColumns} />
@@ -207,7 +208,7 @@ function Files({ files, isLocal, store }: FilesProps): JSX.Element {
       <Columns names={['File', ...versionColumns]} />
       <tbody>
         {files.map((file) => (
-          <Row key={file.name} name={file.name} details={detailsOf(file.name)}>
+          <Row key={file.name} name={escapeName(file.name)} details={detailsOf(file.name)}>
             <VersionCells version={file} store={store} />
           </Row>
         ))}

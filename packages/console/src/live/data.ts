@@ -2,6 +2,7 @@
 //
 // Each page begins at a "cursor", which is taken from the last entry of the page before it. The node finds the cursor in
 // its sorted index, so it does not have to walk past earlier entries, and no request covers more than one page.
+import { escapeName, escapeText } from '@grp/core/internal';
 import type { ListDocument, StatDocument } from '@grp/node/api';
 
 /** Sends a request to the node, as a POST if it has a body, and returns the JSON response. @throws RequestError */
@@ -73,8 +74,8 @@ export async function readKeys(ask: Ask, prefix: string, { cursor, isLocal }: Pa
     const content = atob(value);
     return {
       id: key,
-      name: textOf(atob(key)),
-      value: textOf(content.slice(0, shownBytesMax), { isCut: content.length > shownBytesMax }),
+      name: textOf(atob(key), escapeName),
+      value: textOf(content.slice(0, shownBytesMax), escapeText, { isCut: content.length > shownBytesMax }),
       bytes: content.length,
       revision: modRevision,
       createdRevision: createRevision,
@@ -86,14 +87,10 @@ export async function readKeys(ask: Ask, prefix: string, { cursor, isLocal }: Pa
 }
 
 /**
- * Turns bytes, one in each character, into text. Control characters other than tabs and line breaks are written as
- * escapes such as `\x00`. If the bytes are not UTF-8, so is everything else but printable ASCII.
+ * Turns bytes, one in each character, into text. If they are not UTF-8, all but printable ASCII are written as bytes,
+ * such as `\xff`.
  */
-function textOf(bytes: string, { isCut = false } = {}): string {
-  const escape = (character: string): string => {
-    const code = character.codePointAt(0) ?? 0;
-    return code < 256 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u{${code.toString(16)}}`;
-  };
+function textOf(bytes: string, escape: (text: string) => string, { isCut = false } = {}): string {
   try {
     const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
     // With `stream`, a character that the cut has split is dropped instead of being an error.
@@ -101,9 +98,9 @@ function textOf(bytes: string, { isCut = false } = {}): string {
       Uint8Array.from(bytes, (one) => one.charCodeAt(0)),
       { stream: isCut },
     );
-    return text.replaceAll(/(?![\t\n])[\p{Cc}\p{Bidi_Control}]/gu, escape);
+    return escape(text);
   } catch {
-    return bytes.replaceAll(/[^ -~]/g, escape);
+    return bytes.replaceAll(/[^ -~]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
   }
 }
 

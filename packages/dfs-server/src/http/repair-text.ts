@@ -4,7 +4,7 @@
 // may just mean that a server is down. It is "gone" if all servers have confirmed that they do not have it, and
 // "corrupt" if only corrupt replicas are left.
 import { sanitizeText } from '@grp/core';
-import { plural } from '@grp/core/internal';
+import { escapeName, plural } from '@grp/core/internal';
 import { bytesText, type Terminal } from '@grp/host/api';
 import type { GoneVersion } from '../replicas/gone.ts';
 import type { CheckReach, RepairDocument } from './dfs-requests.ts';
@@ -66,7 +66,7 @@ function movingLines({ movesRemaining }: RepairDocument): readonly string[] {
 function lossLine(word: string, { name, version }: GoneVersion): string {
   // Only the store's internal files have names that start with a slash.
   const part = name.startsWith('/') ? ' (a part of an S3 object, or a record of the store)' : '';
-  return `${word} ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}${part}`;
+  return `${word} ${escapeName(name)}, version ${version}${part}`;
 }
 
 /** Returns a line for each kind of problem that the repair has not resolved yet. `lossLines` reports lost versions. */

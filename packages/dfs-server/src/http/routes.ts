@@ -8,7 +8,7 @@
 // help text, as in `whole(help, min, max)` for an integer. If that text is empty, the parameter exists only in HTTP.
 // `right` is the weakest right that a token needs, by default all rights.
 import { sanitizeText } from '@grp/core';
-import { plural, shellWord } from '@grp/core/internal';
+import { escapeName, plural, shellWord } from '@grp/core/internal';
 import { anyText, bytesText, get, optional, post, text, toggle, whole } from '@grp/host/api';
 import type { DfsRequests } from './dfs-requests.ts';
 
@@ -69,7 +69,7 @@ export const dfsApi = {
         return unmatchedPrefix === undefined ? 'No files.' : unmatchedText(unmatchedPrefix);
       }
       const drawn = table(files, [
-        { title: 'NAME', text: (file) => file.name },
+        { title: 'NAME', text: (file) => escapeName(file.name) },
         { title: 'VERSION', text: ({ version }) => String(version), align: 'right' },
         { title: 'BYTES', text: ({ bytes }) => bytesText(bytes), align: 'right' },
         { title: 'REPLICAS', text: ({ replicas }) => replicas.join(' ') },
@@ -128,7 +128,7 @@ Removing a file also creates a version. To download several versions, run: grp d
         { title: 'SHA-256', text: (replica) => replica.sha256 ?? '' },
       ]);
       return [
-        `${sanitizeText(stat.name, { lengthMax: 1_100 })}: version ${version}, ${bytesText(bytes)}, put at ${at}`,
+        `${escapeName(stat.name)}: version ${version}, ${bytesText(bytes)}, put at ${at}`,
         `sha256 ${sha256}`,
         `replicas (${state})`,
         rows,
@@ -151,7 +151,7 @@ Removing a file also creates a version. To download several versions, run: grp d
       const head = `${sanitizeText(node)} holds ${plural(files.length, 'version')}, ${bytesText(bytes)}${rest}; ${bytesText(freeBytes)} free`;
       if (files.length === 0) return head;
       const rows = table(files, [
-        { title: 'NAME', text: (file) => file.name },
+        { title: 'NAME', text: (file) => escapeName(file.name) },
         { title: 'VERSION', text: ({ version }) => String(version), align: 'right' },
         { title: 'BYTES', text: (file) => bytesText(file.bytes), align: 'right' },
       ]);

@@ -4,7 +4,8 @@
 // It also hides a difference between operating systems. Unicode can encode an accented letter as one code point or as
 // two. Both forms look the same, but they are different names to the store. So if nothing is found under a name or
 // prefix as the user typed it, the commands try its other forms (see `unicodeVariants` in files.ts).
-import { GrpError, sanitizeText } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { escapeName } from '@grp/core/internal';
 import { dfsApi } from '@grp/dfs-server/api';
 import type { Fields, Given, Route } from '@grp/host/api';
 import { GrpCommand, type GlobalFlags } from '../../frame/base.ts';
@@ -100,7 +101,7 @@ export abstract class DfsCommand extends GrpCommand {
         throw cause;
       });
       if (found === undefined) continue;
-      if (form !== name) this.say(`The store has ${sanitizeText(form)} with its accents in another form: it is taken.`);
+      if (form !== name) this.say(`The store has ${escapeName(form)} with its accents in another form: it is taken.`);
       return form;
     }
     return name;

@@ -19,7 +19,7 @@
 //   of such a value for a flag in `selects` or `deletes`, but not in `sets`.
 import { stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
-import { fromUtf8, plural, problemOf, shellWord, systemErrorCode } from '@grp/core/internal';
+import { escapeName, fromUtf8, plural, problemOf, shellWord, systemErrorCode } from '@grp/core/internal';
 import { sanitizeText } from '@grp/core';
 import { dfsApi, fileQuery, ordinal, s3Api, type PutDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
@@ -69,7 +69,7 @@ Exit code 1: some files could not be read. The command lists them, and all other
     if (report.missing.length > 0) process.exitCode = 1;
     const text = [
       `${path}: ${plural(report.files, 'file')}, ${bytesText(report.bytes)}, ${report.missing.length === 0 ? 'complete and checked' : 'NOT complete'}.`,
-      ...report.missing.map(({ name, problem }) => `MISSING ${sanitizeText(name, { lengthMax: 1_100 })}: ${problem}`),
+      ...report.missing.map(({ name, problem }) => `MISSING ${escapeName(name)}: ${problem}`),
     ].join('\n');
     // The last three fields never vary, but scripts may check them.
     const fields = { path, ...report, replaced: 0, isInstant: true, notes: [] as string[] };
@@ -113,14 +113,13 @@ Exit code 1: some files could not be saved.`,
 });
 
 function exportReportText(dir: string, prefix: string, { files, bytes, missing, renamed }: ExportReport): string {
-  const printable = (name: string): string => sanitizeText(name, { lengthMax: 1_100 });
   const isUnmatched = prefix !== '' && files === 0;
-  const completeText = isUnmatched ? `No name in the store starts with ${printable(prefix)}.` : 'Nothing is missing.';
+  const completeText = isUnmatched ? `No name in the store starts with ${escapeName(prefix)}.` : 'Nothing is missing.';
   return [
     `${dir}: ${plural(files, 'file')}, ${bytesText(bytes)}.`,
-    ...renamed.map(({ name, path }) => `${printable(name)} is taken, or not a valid path here: written as ${path}`),
+    ...renamed.map(({ name, path }) => `${escapeName(name)} is taken, or not a valid path here: written as ${escapeName(path)}`),
     missing.length === 0 ? completeText : `MISSING: ${missing.length} files.`,
-    ...missing.map(({ name, version, problem }) => `  ${printable(name)} (version ${version}): ${printable(problem)}`),
+    ...missing.map(({ name, version, problem }) => `  ${escapeName(name)} (version ${version}): ${sanitizeText(problem)}`),
   ].join('\n');
 }
 
@@ -180,7 +179,7 @@ To save all files of a directory, run: grp dfs export DIR --prefix logs/`,
     const { version, bytes, sha256 } = result;
     const isLocal = flags.local && { local: true };
     const saved = document('grp.dfs.get/1', { name, version, bytes, sha256, path, ...isLocal });
-    return this.show(saved, () => `${sanitizeText(path)}: version ${version}, ${bytesText(bytes)}`);
+    return this.show(saved, () => `${escapeName(path)}: version ${version}, ${bytesText(bytes)}`);
   },
 });
 
@@ -256,7 +255,7 @@ If the store has fewer than N versions, the command saves all of them. The store
 
     const lines = saved.map(
       ({ order, version, bytes, path }) =>
-        `${sanitizeText(path, { lengthMax: 4_096 })}: ${ordinal(order)} kept version (number ${version}), ${bytesText(bytes)}`,
+        `${escapeName(path)}: ${ordinal(order)} kept version (number ${version}), ${bytesText(bytes)}`,
     );
     if (saved.length < count) lines.push(`The store keeps only ${plural(saved.length, 'version')} of this file.`);
     const response = document('grp.dfs.get-versions/1', { name, folder, versions: saved, ...(local && { local }) });
@@ -368,7 +367,7 @@ async function putFile(grp: DfsCommand, args: PutArgs, flags: PutFlags): Promise
 
 function putText({ name, version, bytes, sha256, replicas }: PutDocument): string {
   const where = replicas.length === 0 ? '' : `, on ${replicas.join(', ')}`;
-  return `${sanitizeText(name)}: version ${version}, ${bytesText(bytes)}${sanitizeText(where)}\nsha256 ${sanitizeText(sha256)}`;
+  return `${escapeName(name)}: version ${version}, ${bytesText(bytes)}${sanitizeText(where)}\nsha256 ${sanitizeText(sha256)}`;
 }
 
 /** Defines a flag that can be repeated. A comma-separated list would not work, because names can contain commas. */

@@ -9,7 +9,7 @@ import { lstat, readdir, realpath } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { GrpError, sanitizeText } from '@grp/core';
-import { plural, problemOf, systemErrorCode } from '@grp/core/internal';
+import { escapeName, plural, problemOf, systemErrorCode } from '@grp/core/internal';
 import type { RepairDocument, StatDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
 import { reworded } from '../../client/failure.ts';
@@ -251,13 +251,12 @@ export function putReportText(
   prefix: string,
   { files, bytes, existing, unchanged = 0, missing, skipped }: PutReport,
 ): string {
-  const printable = (text: string): string => sanitizeText(text, { lengthMax: 4_096 }).replaceAll('\n', '\\n');
   return [
-    `Stored ${plural(files, 'file')}, ${bytesText(bytes)}${prefix === '' ? '' : `, in ${printable(prefix)}`}.`,
+    `Stored ${plural(files, 'file')}, ${bytesText(bytes)}${prefix === '' ? '' : `, in ${escapeName(prefix)}`}.`,
     ...(existing === 0 ? [] : [`Left out ${plural(existing, 'file')} that the store has.`]),
     ...(unchanged === 0 ? [] : [`Left out ${plural(unchanged, 'unchanged file')}.`]),
-    ...skipped.map(({ path, reason }) => `Skipped ${printable(path)}: ${reason}.`),
+    ...skipped.map(({ path, reason }) => `Skipped ${escapeName(path)}: ${reason}.`),
     ...(missing.length === 0 ? [] : [`NOT STORED: ${plural(missing.length, 'path')}.`]),
-    ...missing.map(({ path, problem }) => `  ${printable(path)}: ${printable(problem)}`),
+    ...missing.map(({ path, problem }) => `  ${escapeName(path)}: ${sanitizeText(problem)}`),
   ].join('\n');
 }

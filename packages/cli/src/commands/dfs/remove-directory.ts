@@ -6,8 +6,8 @@
 //
 // A plain removal adds a deletion marker, and can be undone while the store keeps the older versions. It is "final" if
 // the file keeps only one version, because the marker then replaces the content. `--erase` deletes all versions.
-import { GrpError, sanitizeText } from '@grp/core';
-import { plural } from '@grp/core/internal';
+import { GrpError } from '@grp/core';
+import { escapeName, plural } from '@grp/core/internal';
 import type { ListDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
 import { reworded } from '../../client/failure.ts';
@@ -114,7 +114,7 @@ export function finalText(files: readonly ListedFile[]): string | undefined {
 }
 
 function namesText(files: readonly ListedFile[]): string {
-  const names = files.slice(0, namesShownMax).map(({ name }) => shown(name));
+  const names = files.slice(0, namesShownMax).map(({ name }) => escapeName(name));
   return names.join(', ') + (files.length > namesShownMax ? ` and ${files.length - namesShownMax} more` : '');
 }
 
@@ -133,10 +133,6 @@ export function removalReportText(
     ...(changed.length === 0
       ? []
       : [`NOT REMOVED: ${plural(changed.length, 'file')} that somebody changed meanwhile.`]),
-    ...changed.map((name) => `  ${shown(name)}`),
+    ...changed.map((name) => `  ${escapeName(name)}`),
   ].join('\n');
-}
-
-function shown(name: string): string {
-  return sanitizeText(name, { lengthMax: 1_100 }).replaceAll('\n', '\\n');
 }

@@ -2,8 +2,7 @@
 // (read-backup.ts) with a progress bar, sets the exit code, and turns the result into a report that says what to do
 // about each problem.
 import { dirname } from 'node:path';
-import { sanitizeText } from '@grp/core';
-import { plural } from '@grp/core/internal';
+import { escapeName, plural } from '@grp/core/internal';
 import type { Corruption, MissingVersion } from '@grp/dfs/internal';
 import type { RestoredFiles } from '@grp/dfs-server/internal';
 import { bytesText } from '@grp/host/api';
@@ -22,7 +21,7 @@ const unfinished = () => ['some files are not restored', 'Run the same command a
 
 /** Makes a name safe to print. The internal file of a bucket or an S3 key is described as that bucket or key. */
 function shown(name: string): string {
-  const text = sanitizeText(name, { lengthMax: 1_100 });
+  const text = escapeName(name);
   if (name.startsWith(bucketPrefix)) return `the bucket ${text.slice(bucketPrefix.length)}`;
   return name.startsWith(keyPrefix) ? `the S3 key ${text.slice(keyPrefix.length)}` : text;
 }

@@ -13,7 +13,7 @@
 // - `onlyPrints`: whether it may exit when stdout is closed.
 import { buffer } from 'node:stream/consumers';
 import { hostname } from 'node:os';
-import { anySignal } from '@grp/core/internal';
+import { anySignal, escapeName } from '@grp/core/internal';
 import type { KvEntry } from '@grp/kv';
 import { cliError, valueError } from '../../frame/errors.ts';
 import { command } from '../../frame/base.ts';
@@ -106,7 +106,7 @@ export const kvCommands = {
         throw kvError('KV_KEY_NOT_FOUND', { context: { key }, hint: 'See all keys with: grp kv ls' });
       }
       if (first === undefined) this.say('There are no such keys.');
-      for (const { key, value, bytes } of entries) this.print(prefix ? `${entryText(key)} ${entryText(value)}` : bytes);
+      for (const { key, value, bytes } of entries) this.print(prefix ? `${escapeName(key)} ${entryText(value)}` : bytes);
       return document('grp.kv.get/1', { entries: entries.map(entryFields) });
     },
   }),
@@ -130,7 +130,7 @@ export const kvCommands = {
   }),
   'kv:ls': command(KvCommand, {
     summary: 'List the keys of the store',
-    description: 'Prints one key per line, in order. To see the values as well, use "grp kv get PREFIX --prefix".',
+    description: 'Prints one key per line, in order. Invisible characters are escaped, as in \\u000d. To see the values as well, use "grp kv get PREFIX --prefix".',
     examples: { 'All keys': 'grp kv ls', 'Only the keys with a prefix': 'grp kv ls host/' },
     args: { prefix: optionalArgument('list only the keys that begin with this text') },
     flags: { ...readFlags },
@@ -141,7 +141,7 @@ export const kvCommands = {
       const entries = await this.withKv(flags, (kv) => kv.list({ prefix }, { local, revision, limit, keysOnly: true }));
       const keys = entries.map(({ key }) => key);
       if (keys.length === 0) this.say('There are no such keys.');
-      for (const key of keys) this.print(entryText(key));
+      for (const key of keys) this.print(escapeName(key));
       return document('grp.kv.ls/1', { keys });
     },
   }),
@@ -191,7 +191,7 @@ export const kvCommands = {
               if (this.jsonEnabled()) this.emit({ schema: 'grp.kv.watch/1', type, ...entry });
               else {
                 this.print(
-                  `${type} ${entryText(key)}${change.type === 'put' ? ` ${entryText(change.entry.value)}` : ''}`,
+                  `${type} ${escapeName(key)}${change.type === 'put' ? ` ${entryText(change.entry.value)}` : ''}`,
                 );
               }
             }
@@ -225,7 +225,7 @@ A step is {"put": KEY, "value": TEXT}, {"get": KEY} or {"delete": KEY}. In "get"
       if (!succeeded) process.exitCode = 6;
       const fields = results.map(({ entries, deleted }) => ({ entries: entries.map(entryFields), deleted }));
       const entryLines = results.flatMap(({ entries }) =>
-        entries.map(({ key, value }) => `${entryText(key)} ${entryText(value)}`),
+        entries.map(({ key, value }) => `${escapeName(key)} ${entryText(value)}`),
       );
       return this.show(document('grp.kv.txn/1', { succeeded, revision, results: fields }), () =>
         [succeeded ? 'all conditions held' : 'a condition did not hold', ...entryLines].join('\n'),
