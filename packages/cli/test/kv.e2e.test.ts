@@ -12,7 +12,8 @@ import { lookUp } from '../src/client/processes.ts';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
 import { parseTransaction } from '../src/commands/kv/transaction.ts';
 import { runHeld } from '../src/commands/kv/holding.ts';
-import { grp, grpCommand, runGrp, startGrp } from './support/process.ts';
+import { grpCommand, runGrp, startGrp } from './support/process.ts';
+import { grp } from './support/run.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-kv-'));
 const kv = (...args: string[]) => {

@@ -399,7 +399,7 @@ const departureShape = message<Departure>({
   versions: uint(1),
   lastCopies: uint(2),
   bytes: uint(3),
-  names: texts(4),
+  // Field 4 is reserved: 0.10.0 sends file names in it.
   waitMs: optional(uint(5)),
   serversMissing: uint(6),
   isClosed: bool(7),

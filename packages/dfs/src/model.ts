@@ -172,8 +172,6 @@ export interface Departure {
   readonly corrupt?: number | undefined;
   /** The total size of these versions. It is an estimate if there are many. */
   readonly bytes: number;
-  /** The names of a few of the affected files. */
-  readonly names: readonly string[];
   /** An estimate of how long the repair needs for the missing replicas. Undefined if it cannot make them all. */
   readonly waitMs?: number | undefined;
   /** If the server is to retire, how many servers must be added so that every file keeps a majority of its replicas. */

@@ -117,7 +117,7 @@ describe('a version whose replicas are all corrupt', () => {
     master.put(2, 1, 2, 3);
     expect(departureOf(master, 'n1', 'stop')).toMatchObject({ versions: 0 });
     retire(master, 'n1');
-    expect(departureOf(master, 'n1', 'retire')).toMatchObject({ corrupt: 1, names: ['ledger'] });
+    expect(departureOf(master, 'n1', 'retire')).toMatchObject({ corrupt: 1 });
   });
 
   test.each(['written again', 'readable again'])('heals when one is %s, also after a late heartbeat', (how) => {

@@ -690,12 +690,12 @@ describe('a server that is to go', () => {
     master.put(2, 1, 2);
     master.put(3, 1, 4);
     master.log.do({ kind: 'down', node: 'n4', incarnation: 4 });
-    const some = { versions: 2, lastCopies: 1, bytes: 200, names: ['f3', 'f2'], waitMs: expect.any(Number) };
+    const some = { versions: 2, lastCopies: 1, bytes: 200, waitMs: expect.any(Number) };
     expect(departureOf(master, 'n1', 'stop')).toMatchObject(some);
     expect(departureOf(master, 'n3', 'stop')).toMatchObject({ versions: 0 });
     // The log counts no copy of a server that is down, but its disk may have one.
     expect(departureOf(master, 'n4', 'stop')).toMatchObject({ versions: 0 });
-    expect(departureOf(master, 'n4', 'discard-disk')).toMatchObject({ versions: 1, names: ['f3'] });
+    expect(departureOf(master, 'n4', 'discard-disk')).toMatchObject({ versions: 1 });
     expect(departureOf(master, 'n1', 'vanish')).toMatchObject({ code: 'DFS_REQUEST_INVALID' });
   });
 

@@ -205,7 +205,6 @@ const replies: readonly MetaReply[] = [
       versions: 1,
       lastCopies: 2,
       bytes: 3,
-      names: ['a'],
       waitMs: 4,
       serversMissing: 5,
       isClosed: true,

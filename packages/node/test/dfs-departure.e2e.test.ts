@@ -56,7 +56,8 @@ test('programs get the replicas of the nodes, a new disk is ready with its copie
   const [holder = ''] = (await client.versions('only'))[0]?.holders ?? [];
   await expect
     .poll(() => obstacles(holder))
-    .toEqual([{ reason: expect.stringMatching(/1 file version would have no replica.*only/) }]);
+    .toEqual([{ reason: expect.stringMatching(/1 file version would have no replica/) }]);
+  expect(JSON.stringify(await obstacles(holder)), 'a token for metrics may read this').not.toContain('only');
 
   const emptied = holder === 'c' ? 'b' : 'c';
   await expect.poll(() => obstacles(emptied)).toEqual([]);

@@ -5,7 +5,6 @@
 //
 // The master (the leader of the metadata's Raft group) works out which versions would have too few replicas without the
 // server, in dfs/src/master/departure.ts. This file asks it, and turns its answer into messages for operators.
-import { sanitizeText } from '@grp/core';
 import { plural } from '@grp/core/internal';
 import type { DfsMeta } from '@grp/dfs';
 import type { Registration } from '@grp/dfs/internal/node';
@@ -24,17 +23,13 @@ async function askMaster(client: Client, node: string, intent: Intent): Promise<
   return reply?.kind === 'repair-status-reply' ? reply.departure : undefined;
 }
 
-function namesText(names: readonly string[]): string {
-  return names.map((one) => sanitizeText(one)).join(', ');
-}
-
-function corruptText({ corrupt = 0, names }: Departure): string {
-  return `all replicas of ${plural(corrupt, 'file version')} are corrupt (such as ${namesText(names)}); restore them with "grp dfs restore", or give them up with "grp dfs rm --erase"`;
+function corruptText({ corrupt = 0 }: Departure): string {
+  return `all replicas of ${plural(corrupt, 'file version')} are corrupt ("grp dfs repair --status" lists them); restore them with "grp dfs restore", or give them up with "grp dfs rm --erase"`;
 }
 
 /**
  * Returns the reasons why the node `name` must not stop or discard its disk now. The list is empty if every version
- * would keep enough replicas.
+ * would keep enough replicas. The reasons name no file, because a token with the right `metrics` may read them.
  */
 export async function obstaclesTo(
   { client, meta }: { readonly client: Client; readonly meta: DfsMeta },
@@ -43,7 +38,7 @@ export async function obstaclesTo(
 ): Promise<readonly Obstacle[]> {
   const departure = await askMaster(client, name, intent);
   if (departure === undefined) return [{ reason: silentLeader, isUnknown: true }];
-  const { versions, lastCopies, bytes, names, waitMs } = departure;
+  const { versions, lastCopies, bytes, waitMs } = departure;
   if (versions === 0) return [];
   if (departure.corrupt !== undefined) return [{ reason: corruptText(departure) }];
   const parts = [
@@ -52,7 +47,7 @@ export async function obstaclesTo(
       ? [`${plural(versions - lastCopies, 'file version')} would have fewer than a majority of replicas`]
       : []),
   ];
-  const reason = `without ${name}, ${parts.join(', and ')} (${bytesText(bytes)}, such as ${namesText(names)})`;
+  const reason = `without ${name}, ${parts.join(', and ')} (${bytesText(bytes)})`;
   // `waitMs` is set if the repair will resolve this by itself. Otherwise, tell the operator what to do.
   if (waitMs !== undefined) return [{ reason, waitMs }];
   const hasSingle = meta.state.blobs.groups().some(({ replicas, holders }) => replicas === 1 && holders.includes(name));

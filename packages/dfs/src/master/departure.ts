@@ -36,14 +36,11 @@ export interface DepartureRequest {
 
 /** The total size of a cohort is estimated from this many of its blobs, because it can have millions. */
 const sampleBlobs = 256;
-/** How many file names the result lists as examples. */
-const namesMax = 3;
 
 /** Describes a cohort whose versions would have too few replicas without the server. */
 interface Shortfall {
   readonly count: number;
   readonly bytes: number;
-  readonly names: readonly string[];
   /** How many replicas of each version the other servers can be relied on to keep. */
   readonly kept: number;
   /** How many more replicas each version needs. */
@@ -66,10 +63,7 @@ export function departureOf(context: MasterContext, request: DepartureRequest): 
   const shortfalls = cohorts.flatMap((cohort) => shortfallOf(context.state, cohort, request, others) ?? []);
   const sum = (of: (one: Shortfall) => number): number => shortfalls.reduce((total, one) => total + of(one), 0);
 
-  // Versions whose replicas are all corrupt need the operator's attention. If there are any, list only their names.
   const corrupt = sum(({ isCorrupt, count }) => (isCorrupt ? count : 0));
-  const names = shortfalls.flatMap((one) => (one.isCorrupt || corrupt === 0 ? one.names : []));
-
   const factorMax = cohorts.reduce((max, { factor }) => Math.max(max, factor), request.replicasDefault);
   const waitMs = Math.max(
     sum(({ bytes, missing }) => bytes * missing) / speed.bytesPerMs,
@@ -79,7 +73,6 @@ export function departureOf(context: MasterContext, request: DepartureRequest): 
     versions: sum(({ count }) => count),
     lastCopies: sum(({ kept, count }) => (kept === 0 ? count : 0)),
     bytes: sum(({ bytes }) => bytes),
-    names: [...new Set(names)].slice(0, namesMax),
     serversMissing: intent === 'retire' ? Math.max(0, writeQuorumOf(factorMax) - others.length) : 0,
     ...(shortfalls.every(({ isRepairable }) => isRepairable) && { waitMs: Math.ceil(waitMs) }),
     ...(corrupt > 0 && { corrupt }),
@@ -111,13 +104,10 @@ function shortfallOf(
   if (kept >= needed && !isUndropped) return undefined;
 
   const sample = sampleOf(state, cohort, sampleBlobs);
-  const names = new Set<string>();
-  for (const { blob } of sample) if (names.size < namesMax) names.add(state.blobs.get(blob)?.name ?? '');
   const possible = others.filter(({ id, roomBytes }) => roomBytes >= (sample[0]?.bytes ?? 0) || good.includes(id));
   return {
     count,
     bytes: Math.ceil((sample.reduce((sum, one) => sum + one.bytes, 0) * count) / sample.length),
-    names: [...names],
     kept,
     missing: Math.max(0, needed - kept),
     isCorrupt: good.length === 0 && corrupt.length > 0,
