@@ -191,6 +191,19 @@ test('a stream that opens too late carries the next request, and not the one tha
   expect([heard, acceptedCount]).toEqual([['next'], 1]);
 });
 
+test('polls wait for the dial that is in progress, instead of dialing again', async () => {
+  const world = pair();
+  world.node('bob').answer = (request) => request;
+  const ask = () => settled(world, world.node('ann').ask(world.address('bob', port), text('poll'), 100, true));
+  acceptedCount = 0;
+
+  world.network.partition(['ann'], ['bob']);
+  for (let count = 0; count < 5; count++) await expect(ask()).rejects.toMatchObject({ code: 'RAFT_PEER_SILENT' });
+  world.calm();
+  await world.run(1_500);
+  expect([await ask(), acceptedCount]).toEqual([text('poll'), 1]);
+});
+
 test('a request that is no poll does not arrive after its timeout', async () => {
   const world = pair();
   const ask = (value: string) => settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300));

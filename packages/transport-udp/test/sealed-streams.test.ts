@@ -216,7 +216,7 @@ describe('sealed streams', () => {
     for (let count = 1; count < 256; count++) pair.dial(far, {});
     pair.dial(far, second.handlers);
     expect(await first.closed).toBe('reset');
-    clock.advance(3_000);
+    clock.advance(10_000);
     expect(await second.closed).toBe('reset');
     for (let count = 0; count < 20; count++) {
       const intruder = new Heard();
@@ -234,5 +234,21 @@ describe('sealed streams', () => {
     sealStreams({ streams: pair, keyring: ring(keyA), clock }).dial(far, client.handlers, { timeoutMs: 1_000 });
     clock.advance(1_000);
     expect(await client.closed).toBe('timeout');
+  });
+
+  test('of a host that has accepted get the time for the handshake instead', async () => {
+    const pair = new Pair();
+    pair.onAccept(() => ({}));
+    const clock = new HandClock();
+    const dial = pair.dial.bind(pair);
+    pair.dial = (to, handlers) => (queueMicrotask(() => handlers.onOpen?.()), dial(to, handlers));
+    const ends: string[] = [];
+    const streams = sealStreams({ streams: pair, keyring: ring(keyA), clock });
+    streams.dial(far, { onClose: (end) => void ends.push(end) }, { timeoutMs: 1_000, handshakeMs: 15_000 });
+    for (const [ms, expected] of [[0, []], [14_999, []], [1, ['timeout']]] as const) {
+      clock.advance(ms);
+      await new Promise(setImmediate);
+      expect(ends).toEqual(expected);
+    }
   });
 });
