@@ -10,13 +10,14 @@ interface ChatLoadPlan extends LoadShare {
   /** The leader's gRPC address. */
   readonly target: string;
   readonly token: string;
+  readonly rooms: readonly string[];
 }
 
 const plan = JSON.parse(process.argv[2] ?? '{}') as ChatLoadPlan;
 const clientOf = connectAll(plan.target, plan.connections, plan.tls);
 const requestId = new Uint8Array(16);
 const writes = Array.from({ length: plan.clients }, (_, index) => {
-  const value = { requestId, room: `room-${index % 8}`, text: 'v'.repeat(plan.valueBytes) };
+  const value = { requestId, room: plan.rooms[index % plan.rooms.length] ?? '', text: 'v'.repeat(plan.valueBytes) };
   // The request is encoded once; what changes is its id.
   const message = Buffer.from(encodeShape(ConverseRequest, { request: { case: 'send', value } }));
   const idAt = message.indexOf(requestId);

@@ -34,11 +34,12 @@ import { methods } from '../src/messages.ts';
 const { values } = parseArgs({ options: writeOptions });
 const plan = writePlanOf(values);
 const script = new URL('./chat-load.ts', import.meta.url);
+const rooms = Array.from({ length: 8 }, (_, index) => `room-${index}`);
 const rows: WriteRow[] = [];
 const table: Figure[] = [];
 
 function messagesTo({ leader: target, token, tls, pids }: ChatServers, clients: number): Load {
-  return { script, plan: { clients, valueBytes: 256, target, token, tls }, pids };
+  return { script, plan: { clients, valueBytes: 256, target, token, rooms, tls }, pids };
 }
 
 async function measureSize(servers: number, folder: string): Promise<void> {
@@ -114,7 +115,7 @@ async function startChat(size: number, parent: string, { hasKey }: { readonly ha
   }
 }
 
-/** Registers and logs in at one server, as soon as it leads. */
+/** Registers, logs in and joins the rooms at one server, as soon as it leads. */
 function session(address: string, tls: ClientTls | undefined): Promise<string> {
   const account = { name: 'bench', password: 'password of the bench' };
   const requestId = new Uint8Array(16).fill(1);
@@ -124,7 +125,12 @@ function session(address: string, tls: ClientTls | undefined): Promise<string> {
       const register = encodeShape(methods.register[1], { requestId, ...account, invitation: '' });
       if ((await client.ask('/grp.chat.v1.Chat/Register', register)) === undefined) return undefined;
       const response = await client.ask('/grp.chat.v1.Chat/Login', encodeShape(methods.login[1], account));
-      return response && decodeShape(methods.login[2], response)?.token;
+      const token = response && decodeShape(methods.login[2], response)?.token;
+      for (const [index, room] of rooms.entries()) {
+        const join = encodeShape(methods.joinRoom[1], { requestId: requestId.with(0, 2 + index), room, invitation: '' });
+        if (!(await client.ask('/grp.chat.v1.Chat/JoinRoom', join, { authorization: `Bearer ${token}` }))) return undefined;
+      }
+      return token;
     } finally {
       client.close();
     }

@@ -163,6 +163,12 @@ export const specialErrors = {
     message: 'This room was deleted.',
     hint: 'To use its name again, create a private room, or join it to create a public one.',
   },
+  roomMissing: {
+    code: 'CHAT_ROOM_UNKNOWN',
+    kind: 'not-found',
+    message: 'There is no such room, so the message was not sent.',
+    hint: 'Check the name. For a new room, create a private one first, or join it to create a public one.',
+  },
   notOwner: {
     ...roomDenied,
     message: 'Only the owner of a private room can invite, add and remove people.',

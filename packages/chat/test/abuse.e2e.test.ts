@@ -15,6 +15,9 @@ let token: string;
 beforeAll(async () => {
   server = await new TestServer({ config: { streamsMax: 8 } }).start();
   token = await server.arrive('ann');
+  for (const room of ['long', 'stream', 'future', 'half', 'quiet', 'hurry', 'late']) {
+    await server.call('joinRoom', { room }, { token });
+  }
 });
 afterAll(() => server.close());
 

@@ -15,6 +15,7 @@ import { encode, requestId, Script } from './support.ts';
 
 const { signal } = new AbortController();
 const never = Number.MAX_SAFE_INTEGER;
+const missing = { code: 'CHAT_ROOM_UNKNOWN', hint: expect.stringContaining('Check the name') };
 const gone = { code: 'CHAT_ROOM_UNKNOWN', message: 'This room was deleted.', hint: expect.stringContaining('join') };
 
 /** Both are in ann's private room `plans`, and use the leader. */
@@ -35,6 +36,23 @@ function install(machine: ChatMachine, snapshot: Iterable<Uint8Array>): void {
   machine.restore(Buffer.concat([...snapshot]), { isFirst: true, isLast: true });
 }
 
+describe('a room that does not exist', () => {
+  test.each([0, 1])('takes no message at server %i, so that a typo publishes nothing', async (server) => {
+    const { chat, machine, ann } = await open();
+    const client = chat.client(ann.token, server);
+    for (const room of ['plnas', '#plnas']) await expect(client.send(room, 'secret')).rejects.toMatchObject(missing);
+    expect(machine.view.room('plnas')).toBeUndefined();
+    await expect(client.send('Plans!', 'secret')).rejects.toMatchObject({ code: 'CHAT_ROOM_INVALID' });
+  });
+
+  test('is created by a join at any server, and by a message if it is general', async () => {
+    const { chat, ann, bob } = await open();
+    await ann.join('news');
+    expect(await chat.client(bob.token, 1).send('news', 'hello')).toMatchObject({ sequence: 1 });
+    expect(await bob.send('#general', 'hello')).toMatchObject({ sequence: 1 });
+  });
+});
+
 describe('a deleted room', () => {
   test('that was private takes no message and no invitation, until somebody creates it again', async () => {
     const { machine, ann, bob } = await open();
@@ -45,7 +63,7 @@ describe('a deleted room', () => {
     await expect(bob.invite('plans', never)).rejects.toMatchObject(gone);
     await bob.join('plans');
     await bob.deleteRoom('plans');
-    expect(await bob.send('plans', 'for everybody')).toMatchObject({ sequence: 1 });
+    await expect(bob.invite('plans', never), 'it was public').resolves.toBeDefined();
   });
 
   test('takes no message at a server that knows it only from a snapshot, until somebody joins it', async () => {
@@ -56,7 +74,7 @@ describe('a deleted room', () => {
     install(machine, snapshot);
 
     await expect(bob.send('plans', 'secret')).rejects.toMatchObject(gone);
-    expect(await bob.send('news', 'a name that no room has had')).toMatchObject({ sequence: 1 });
+    expect(await bob.send('general', 'a name that no room has had')).toMatchObject({ sequence: 1 });
     await bob.join('plans');
     expect(await bob.send('plans', 'for everybody')).toMatchObject({ sequence: 1 });
   });

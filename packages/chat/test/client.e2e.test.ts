@@ -53,6 +53,7 @@ describe('a client of three servers', () => {
     const watching = (async () => {
       for await (const { text } of client.watch('storm', { signal: ended.signal })) seen.push(text);
     })();
+    await client.join('storm');
     const wanted: string[] = [];
     for (let number = 1; number <= 60; number++) {
       if (number % 10 === 0) {
@@ -90,6 +91,7 @@ describe('a client of three servers', () => {
   });
 
   test('a history longer than a page comes whole', async () => {
+    await client.join('long');
     for (let number = 1; number <= 1_100; number++) await client.send('long', `${number}`);
     const all = await client.history('long');
     expect(all.map(({ sequence }) => sequence)).toEqual(Array.from({ length: 1_100 }, (_, index) => index + 1));
@@ -159,6 +161,7 @@ describe('a room for invited people', () => {
 });
 
 test('a search finds the newest messages with all words, and says when there are more', async () => {
+  for (const number of [0, 1, 2]) await client.join(`notes-${number}`);
   for (let number = 1; number <= 150; number++) await client.send(`notes-${number % 3}`, `Größe ${number} of a box`);
   const { messages, more } = await client.search('  BOX größe', { limit: 5 });
   expect(messages.map(({ text }) => text)).toEqual([150, 149, 148, 147, 146].map((n) => `Größe ${n} of a box`));

@@ -59,6 +59,7 @@ test('a page of history that is larger than a response may be is cut, and nothin
   const client = new ChatClient({ servers: [`127.0.0.1:${server.port}`] });
   await client.register('ann', 'password of ann');
   await client.login('ann', 'password of ann');
+  await client.join('long');
   const count = 1_200;
   const text = (number: number): string => `${number} `.padEnd(4_000, 'x');
   for (let sent = 0; sent < count; sent += 50) {
@@ -81,7 +82,7 @@ test('a client of commit ea23c49 gets all rooms at once, ours gets them in pages
   const count = 2_100;
   for (let at = 0; at < count; at += 100) {
     await Promise.all(
-      Array.from({ length: 100 }, (_, index) => server.call('send', { room: `r${at + index}`, text: 'x' }, { token })),
+      Array.from({ length: 100 }, (_, index) => server.call('joinRoom', { room: `r${at + index}` }, { token })),
     );
   }
   const { rooms, next } = await server.call('listRooms', {}, { token });

@@ -66,7 +66,7 @@ test('closing an account ends its stream in a quiet room', async () => {
   onTestFinished(() => chat.close());
   await chat.arrive('ann');
   const stream = chat.converse(await chat.login('ann'));
-  stream.write({ request: { case: 'follow', value: { room: 'news', afterSequence: 0n } } } as never);
+  stream.write({ request: { case: 'follow', value: { room: 'general', afterSequence: 0n } } } as never);
   await once(stream, 'data');
   const ended = once(stream, 'error');
   await chat.server.closeAccount('ann', new AbortController().signal);
@@ -134,12 +134,12 @@ describe('a token', () => {
       stream.on('error', (error: { readonly code: number }) => resolve(error.code)),
     );
     const live = new Promise((resolve) => stream.once('data', resolve));
-    stream.write({ request: { case: 'follow', value: { room: 'news', afterSequence: 0n } } } as never);
+    stream.write({ request: { case: 'follow', value: { room: 'general', afterSequence: 0n } } } as never);
     await live;
     await act();
     await server.call(
       'send',
-      { room: 'news', text: 'something new' },
+      { room: 'general', text: 'something new' },
       { token: await server.arrive(`w${server.id()[15]}`) },
     );
     return ended;

@@ -99,6 +99,7 @@ describe('one server', () => {
 
   test('a stream follows a room from where the client was, and sends', async () => {
     const token = await login('dan');
+    await call('joinRoom', { room: 'busy' }, token);
     for (let number = 1; number <= 600; number++) await call('send', { room: 'busy', text: `${number}` }, token);
     const stream = (
       client as unknown as { converse(metadata: Metadata): ReturnType<Client['makeBidiStreamRequest']> }

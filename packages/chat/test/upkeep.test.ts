@@ -47,6 +47,7 @@ function open(limits: Partial<StateConfig> = {}) {
   upkeep.start();
   let ids = 0;
   const id = () => requestId(++ids);
+  const join = (room: string, caller: Caller) => chat.change(id(), { case: 'join', value: { room } }, caller);
   const login = async (name: string): Promise<Caller> => {
     const nobody = { token: undefined, signal };
     if (view().account(name) === undefined) await chat.register(id(), name, 'a long password', nobody);
@@ -57,7 +58,7 @@ function open(limits: Partial<StateConfig> = {}) {
     const { messages } = await chat.history({ room, fromSequence: 1, limit: 0, local: false }, caller);
     return messages.map(({ message }) => message.text);
   };
-  return { world, clock, log, machine, view, chat, id, login, pass, texts };
+  return { world, clock, log, machine, view, chat, id, join, login, pass, texts };
 }
 
 describe('a chat of version 1', () => {
@@ -126,12 +127,14 @@ describe('a wrong clock', () => {
   test.each([0, 30])(
     'that is ahead deletes nothing when a retention is set, with one of %i days before',
     async (days) => {
-      const { world, chat, id, login, pass, texts } = open();
+      const { world, chat, id, join, login, pass, texts } = open();
       await chat.setRetention(undefined, days * dayMs, signal);
+      await join('alerts', await login('ann'));
       for (const room of ['general', 'alerts']) await chat.send(id(), room, 'today', await login('ann'));
       await pass(hourMs);
       world.aheadMs = yearMs;
       const ann = await login('ann');
+      await join('other', ann);
       await chat.send(id(), 'other', 'meanwhile', ann);
       await chat.setRetention('alerts', 7 * hourMs, signal);
       await pass(2 * minuteMs);
@@ -140,10 +143,11 @@ describe('a wrong clock', () => {
   );
 
   test('that is behind does not make a message old, also after a snapshot or an export', async () => {
-    const { world, machine, view, chat, id, login, pass, texts } = open();
+    const { world, machine, view, chat, id, join, login, pass, texts } = open();
     const ann = await login('ann');
     await chat.setRetention(undefined, hourMs, signal);
     world.aheadMs = -yearMs;
+    await join('new', ann);
     await chat.send(id(), 'new', 'behind', ann);
     world.aheadMs = 0;
     await pass(hourMs - minuteMs);
@@ -220,10 +224,11 @@ describe('a wrong clock', () => {
 
 describe('retention', () => {
   test('is off by default, and then forgets by the shorter age of the room and of all rooms', async () => {
-    const { view, chat, id, login, pass, texts } = open();
+    const { view, chat, id, join, login, pass, texts } = open();
     const ann = await login('ann');
     const rooms = ['alerts', 'general', '@ann'];
     const left = () => Promise.all(rooms.map(async (room) => (await texts(room, ann)).length));
+    await join('alerts', ann);
     for (const room of rooms) await chat.send(id(), room, 'old', ann);
     await pass(2 * hourMs);
     await chat.setRetention(undefined, 0, signal);
@@ -276,12 +281,14 @@ describe('a room', () => {
   const room = 'plans';
 
   test('is deleted only by its owner or the operator, and a new one of its name has nothing of it', async () => {
-    const { chat, id, login, texts } = open();
+    const { chat, id, join, login, texts } = open();
     const [ann, bob] = [await login('ann'), await login('bob')];
+    await join(room, ann);
     for (const caller of [ann, bob]) await chat.send(id(), room, 'old', caller);
     await expect(chat.deleteRoom(id(), room, bob)).rejects.toMatchObject({ code: 'CHAT_ROOM_NOT_YOURS' });
     const repeated = id();
     await chat.deleteRoom(repeated, room, ann);
+    await join(room, bob);
     expect((await chat.send(id(), room, 'new', bob)).message.sequence).toBe(3);
     await chat.deleteRoom(repeated, room, ann);
     await expect(chat.deleteRoom(id(), room, ann)).rejects.toMatchObject({ code: 'CHAT_ROOM_NOT_YOURS' });
@@ -325,10 +332,12 @@ describe('a room', () => {
   });
 
   test('keeps its retention, its sequences and its id in an export', async () => {
-    const { view, chat, id, login, pass } = open();
+    const { view, chat, id, join, login, pass } = open();
     const ann = await login('ann');
+    await join(room, ann);
     await chat.send(id(), room, 'deleted with its room', ann);
     await chat.purgeRoom(room, signal);
+    await join(room, ann);
     await chat.send(id(), room, 'forgotten', ann);
     await chat.setRetention(room, minuteMs, signal);
     await chat.setRetention(undefined, dayMs, signal);
@@ -361,16 +370,17 @@ describe('a refusal of a full chat', () => {
   });
 
   test('names the setting, which can rise', async () => {
-    const { machine, chat, id, login } = open({ accountsMax: 1, roomsMax: 1, stateBytesMax: 1_024 });
+    const { machine, chat, id, join, login } = open({ accountsMax: 1, roomsMax: 1, stateBytesMax: 1_024 });
     const ann = await login('ann');
     await chat.send(id(), 'general', 'one', ann);
     await expect(login('bob')).rejects.toMatchObject({
       ...full('accountsMax is 1'),
       hint: expect.stringMatching(/^Raise chat.limits.accountsMax/),
     });
-    await expect(chat.send(id(), 'other', 'two', ann)).rejects.toMatchObject(full('roomsMax is 1'));
+    await expect(join('other', ann)).rejects.toMatchObject(full('roomsMax is 1'));
     await expect(chat.send(id(), 'general', 'x'.repeat(900), ann)).rejects.toMatchObject(full('stateBytesMax is 1024'));
     machine.setLimits({});
+    await join('other', ann);
     await chat.send(id(), 'other', 'x'.repeat(900), await login('bob'));
   });
 });

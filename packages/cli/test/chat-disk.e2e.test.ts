@@ -50,6 +50,7 @@ describe.skipIf(why !== undefined)(`the leader's disk${reason}`, () => {
       const pulse = new Pulse();
       const stop = new AbortController();
       const clients = await Promise.all([1, 2, 3].map(() => chatClient(dir, reader.token)));
+      await reader.join(fault);
       const writing = clients.map((one, index) => write(feltBy(pulse, one), fault, `w${index}`, stop.signal));
       expect(await untilBeats(pulse, 50, 20_000)).toBe(true);
       pulse.restart();

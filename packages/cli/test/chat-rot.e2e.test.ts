@@ -13,7 +13,7 @@ import { chatClient, judge, write } from '../src/commands/demo/chat-act.ts';
 import { drawFrom, flipText, rotRound, unequal } from './support/rot.ts';
 
 /** `npm run soak -- long-tests` damages files in many rounds. */
-const room = 'storm';
+const room = 'general';
 const timeoutMs = 60_000;
 const dirs: string[] = [];
 afterEach(() => {

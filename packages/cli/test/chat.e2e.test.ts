@@ -54,6 +54,7 @@ const unique = (name: string): string => `${name}-${randomBytes(4).toString('hex
 
 async function roomWith(...texts: readonly string[]): Promise<string> {
   const room = unique('room');
+  await client.join(room);
   for (const text of texts) await client.send(room, text);
   return room;
 }
@@ -87,6 +88,7 @@ describe('a chat of five processes', () => {
     ).toBe(6);
     expect((await grpWith('a wrong password\n', 'chat', 'login', name, '--password-stdin', ...here)).code).toBe(4);
     expect((await grpWith(`${password}\n`, 'chat', 'login', name, '--password-stdin', ...here)).code).toBe(0);
+    expect((await runGrp('chat', 'join', room, ...here)).code).toBe(0);
     const sent = await grpWith('one\ntwo\n', 'chat', 'send', room, '-', ...here);
     expect(sent).toMatchObject({ code: 0, document: { text: 'two', sequence: 2, count: 2 } });
     expect((await runGrp('chat', 'history', room, ...here)).documents[0]).toMatchObject({
@@ -185,7 +187,7 @@ describe('a chat of five processes', () => {
   test.runIf(isLong)(
     'two servers, the leader among them, die while ten people write: nothing acknowledged is lost or doubled',
     async () => {
-      const room = unique('storm');
+      const room = await roomWith();
       const ended = new AbortController();
       const seen: { readonly text: string; readonly sequence: number }[] = [];
       const watching = (async () => {

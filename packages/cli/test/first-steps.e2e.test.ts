@@ -118,23 +118,23 @@ test.skipIf(python === undefined)(
     login.type(`${password}\r`);
     expect(await login.ended).toBe(0);
 
-    expect((await grp('chat', 'send', 'genral', 'tea', 'at', 'five', ...where)).stderr).toContain(
-      'genral is new and public',
-    );
-    expect((await grp('chat', 'send', 'genral', 'tea at six', ...where)).stderr).toBe('');
-    expect((await grp('chat', 'search', 'five', 'tea', ...where)).stdout).toMatch(/^genral .* tea at five\n$/);
+    const mistyped = await grp('chat', 'send', 'genral', 'tea at five', ...where);
+    expect(mistyped).toMatchObject({ code: 3, stderr: expect.stringContaining('the message was not sent') });
+    expect((await grp('chat', 'send', 'general', 'tea', 'at', 'five', ...where)).stderr).toBe('');
+    expect((await grp('chat', 'search', 'five', 'tea', ...where)).stdout).toMatch(/^general .* tea at five\n$/);
 
+    await grp('chat', 'join', 'genral', ...where);
     const talk = inTerminal(['chat', 'watch', 'genral', '--talk', ...where]);
     await talk.sees(/\/quit or Ctrl-D leaves[^]*genral> /);
     talk.type('\u001B[200~/exit\u001B[201~\r/quit\r');
     expect(await talk.ended).toBe(0);
-    expect((await grp('chat', 'history', 'genral', ...where)).stdout).toMatch(/six\n.*ann: \/exit\n$/);
+    expect((await grp('chat', 'history', 'genral', ...where)).stdout).toMatch(/ann: \/exit\n$/);
 
     await grp('chat', 'delete-room', 'genral', ...where);
     const slip = inTerminal(['chat', 'watch', 'genral', '--talk', ...where]);
-    await slip.sees(/does not exist.*public[^]*genral> /);
+    await slip.sees(/does not exist[^]*genral> /);
     slip.type('/quit\r');
-    for (const words of ['send genral again', 'send tae hello --json', 'join plan', 'invite plns']) {
+    for (const words of ['join plan', 'invite plns']) {
       expect((await grp('chat', ...words.split(' '), ...where)).stderr).toContain('is new and public');
     }
 

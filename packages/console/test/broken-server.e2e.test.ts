@@ -74,6 +74,7 @@ describe.skipIf(noBrowser !== undefined)(`behind a proxy${why}`, () => {
   async function openRoom(): Promise<{ readonly page: Page; readonly room: string }> {
     const room = `room${++roomCount}`;
     const page = await open(`${toChat.url}/#/chat/${room}`);
+    await page.request.post(`${toChat.url}/api/rooms/join`, { data: { room } });
     await write(page, 'hello');
     await stored(page, 'hello').waitFor();
     return { page, room };

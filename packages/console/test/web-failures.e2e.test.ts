@@ -48,6 +48,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
   async function openRoom(url = home): Promise<{ readonly page: Page; readonly room: string }> {
     const room = `r${randomBytes(4).toString('hex')}`;
     const page = await openAs(browser, 'ann', `${url}/#/chat/${room}`);
+    await page.request.post(`${url}/api/rooms/join`, { data: { room } });
     await write(page, 'hello');
     await page.getByRole('button', { name: 'People' }).waitFor();
     return { page, room };

@@ -113,6 +113,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
       const responses = await Promise.all(bodies.map((data) => page.request.post('/api/messages', { data })));
       expect(new Set(responses.map((response) => response.status()))).toEqual(new Set([200]));
     };
+    if (!room.startsWith('@')) await page.request.post('/api/rooms/join', { data: { room } });
     await send(texts.slice(0, -1));
     await send(texts.slice(-1));
   }
@@ -266,6 +267,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     async () => {
       const page = await openAs('ann', `${nodes[0]?.url}/#/chat/Team%20B%C3%BCro`);
       await page.getByText('1 to 64 of a-z, 0-9, dots, dashes and underscores').waitFor();
+      await page.request.post('/api/rooms/join', { data: { room: 'team-buro' } });
       await page.getByRole('link', { name: 'Open the room team-buro' }).click();
       const field = page.getByLabel('Message to team-buro');
       await page.route('**/api/messages', (route) =>

@@ -246,6 +246,7 @@ test('a recovery closes the files of a missing room, also to whoever takes its n
   await goOnFromSurvivor({ dataDir: join(folder, 'data'), group: 'chat', confirm: async () => {} });
   await start();
   await expectClosed();
+  await ask('/api/rooms/join', { ...emil, body: { room: 'hr' } });
   await ask('/api/messages', {
     ...emil,
     body: { room: 'hr', id: 'c'.repeat(32), text: `${name} (version ${version})` },
@@ -266,6 +267,7 @@ test('a first message carries a file, which stays when its author leaves', async
     const { id } = (await (await ask(`/api/rooms/people?room=${room}`, finn)).json()) as { readonly id: string };
     const name = `.rooms/${id}/first.txt`;
     const text = `${name} (version ${(await store(name, finn)).version}, 2 bytes)`;
+    if (room === 'news') await ask('/api/rooms/join', { ...finn, body: { room } });
     await ask('/api/messages', { ...finn, body: { room, id: `d${at}`.repeat(16), text } });
 
     expect((await ask(`/v1/dfs/files/${name}`, gina)).status).toBe(200);

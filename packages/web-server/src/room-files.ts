@@ -4,7 +4,7 @@
 // The chat and the file store keep their data separately. If the chat is restored from a backup, it loses its newer
 // rooms, but their files remain. Anybody can then create a room with the same id, and must not get those files.
 //
-// It is not enough to close all files that are older than the room. A room can be created by its first message, and the
+// It is not enough to close all files that are older than the room. `general` is created by its first message, and the
 // attachments of that message were uploaded before it.
 import type { ChatMessage, ChatRoomDetails } from '@grp/chat';
 

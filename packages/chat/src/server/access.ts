@@ -1,6 +1,6 @@
 // The access rules that a server checks before it proposes a command, as opposed to those that the replicated state
-// (../state.ts) enforces when it applies one. For example, a message must not recreate a deleted private room as a
-// public one, and the last session of a closed account must not be able to post.
+// (../state.ts) enforces when it applies one. For example, a message must not create a public room if its room's
+// name is mistyped, and the last session of a closed account must not be able to post.
 //
 // These rules cannot move into the state, because servers of different releases must apply each log entry in the same
 // way. `Gate` (gate.ts) calls `refusalOf`, and makes sure that the replica it checks against is recent enough. See
@@ -15,6 +15,7 @@ import { ByteRange, keyOf } from '../fields.ts';
 import type { Change, Command } from '../log-messages.ts';
 import { grantsIn, type Invitation } from '../model.ts';
 import { isDeleted } from '../deleted-accounts.ts';
+import { parseRoom } from '../names.ts';
 import type { ChatView } from '../view.ts';
 
 /** The parts of a command that the access rules look at. */
@@ -108,10 +109,13 @@ export function refusalOf(view: ChatView, intent: Intent): GrpError | undefined 
   }
 
   // If the room of a `send` or `invite` does not exist, the state creates a public room with that name. Prevent this if
-  // the client meant a particular incarnation, or if the deleted room may have been private.
+  // the client meant a particular incarnation, or if the deleted room may have been private. A message creates no room
+  // but `general`, because the sender may have mistyped the name of a private one.
   const isGone = incarnation === undefined ? mayHaveBeenPrivate(view, name) : incarnation !== incarnationOf(view, name);
-  if (!isGone) return undefined;
-  return account === undefined ? chatError('CHAT_NOT_LOGGED_IN') : new GrpError(specialErrors.roomDeleted);
+  const isUnknown = intent.case === 'send' && name !== 'general' && view.room(name) === undefined && parseRoom(name) !== undefined;
+  if (!isGone && !isUnknown) return undefined;
+  if (account === undefined) return chatError('CHAT_NOT_LOGGED_IN');
+  return new GrpError(isGone ? specialErrors.roomDeleted : specialErrors.roomMissing);
 }
 
 /** Whether the result of `refusalOf` depends on the command's room. */

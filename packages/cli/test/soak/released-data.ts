@@ -300,6 +300,7 @@ async function writeAll(): Promise<void> {
   await writePrivateRoom('in-snapshot');
   await inHalves('chat', messages, async ([from, room, text]) => {
     await logIn(cluster, from, everybody);
+    if (!room.startsWith('@')) await grp(['chat', 'join', room]);
     await grp(['chat', 'send', room, text]);
   });
   await writePrivateRoom('in-log');

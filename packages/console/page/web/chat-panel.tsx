@@ -320,7 +320,7 @@ function NoMessages({ chat, room }: { readonly chat: ChatStore; readonly room: s
         <button class="primary" onClick={() => (newRoom.value = room)}>
           Create this room …
         </button>
-        <p class="faint">If you write a message here, it creates the room for everybody.</p>
+        {room === 'general' && <p class="faint">If you write a message here, it creates the room for everybody.</p>}
       </div>
     );
   }

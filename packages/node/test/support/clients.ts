@@ -152,6 +152,7 @@ async function chatClient(place: Place): Promise<Contract> {
   place.defer(() => client.close());
   await client.register('ann', 'a long password');
   await client.login('ann', 'a long password');
+  await client.join('quiet');
   await client.send('quiet', 'hello');
   return {
     calls: { send: (wait) => client.send('general', 'hello', wait), history: (wait) => client.history('quiet', wait) },

@@ -58,6 +58,7 @@ const calls: Readonly<Record<string, (request: Request) => Promise<object>>> = {
     await server.propose(note);
     await kv.put(`notes/${note}`, note);
     await files.put(`notes/${note}`, Buffer.from(note));
+    await chat.join('notes');
     await chat.send('notes', note);
     return {};
   },

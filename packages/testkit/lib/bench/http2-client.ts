@@ -118,10 +118,10 @@ export class Http2Client {
   }
 
   /** Makes a unary call. Resolves with its response, or with undefined if it failed. */
-  ask(path: string, request: Uint8Array): Promise<Buffer | undefined> {
+  ask(path: string, request: Uint8Array, headers?: Record<string, string>): Promise<Buffer | undefined> {
     return new Promise((resolve) => {
       let response: Buffer | undefined;
-      this.unary(this.headers(path), request, {
+      this.unary(this.headers(path, headers), request, {
         onMessage: (message) => (response = Buffer.from(message)),
         onEnd: () => resolve(response),
       });

@@ -323,18 +323,6 @@ export async function isMissingRoom(client: ChatClient, room: string): Promise<b
 }
 
 /**
- * Returns whether sending this message created a public room. Checking for sequence number 1 is not enough, because a
- * new room continues the numbering of a deleted room of the same name. Such a room is recognized by its creation time,
- * which equals the time of the message.
- */
-export async function hasCreatedRoom(client: ChatClient, { room, at, sequence }: ChatMessage): Promise<boolean> {
-  const details = await client
-    .describeRoom(room, { identity: true, timeoutMs: followUpTimeoutMs })
-    .catch(() => undefined);
-  return details?.invitedOnly === false && (sequence === 1 || details.createdAt === at);
-}
-
-/**
  * Returns the servers named by `--servers` or `--cluster-config`, or undefined without these flags. If `--node` is the
  * id of a server in the cluster file, only that server is returned.
  */

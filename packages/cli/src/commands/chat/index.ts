@@ -28,7 +28,6 @@ import { openBackupTarget, transfer } from '../../frame/transfer.ts';
 import {
   ChatCommand,
   chatFlags,
-  hasCreatedRoom,
   isMissingRoom,
   messageFields,
   messageText,
@@ -481,7 +480,7 @@ It revokes the invitation links that this person created and the links to their 
   'chat:rooms': command(ChatCommand, {
     summary: 'List the rooms and your conversations',
     description:
-      'Lists all public rooms, and your private rooms and conversations. Sending a message to a room that does not exist creates it. A conversation consists of your direct messages with one person, and only the two of you can see it. The column UNREAD shows how many messages you have not read.',
+      'Lists all public rooms, and your private rooms and conversations. To create a room, use "chat join" or "chat create-room". A conversation consists of your direct messages with one person, and only the two of you can see it. The column UNREAD shows how many messages you have not read.',
     examples: {
       'List the rooms with their numbers of unread messages': 'grp chat rooms',
       'For a script': 'grp chat rooms --json',
@@ -495,10 +494,10 @@ It revokes the invitation links that this person created and the links to their 
   }),
   'chat:send': command(ChatCommand, {
     summary: 'Send a message to a room or a person',
-    description: `Returns when a majority of the servers have written the message to disk. If TEXT is -, each line of stdin is sent as a separate message.
+    description: `Returns when a majority of the servers have written the message to disk. The room must exist, unless it is general. If TEXT is -, each line of stdin is sent as a separate message.
 Exit code 7: no majority was reached within --timeout (default: 10s). Exit code 5: no server responded.`,
     examples: {
-      'To a room; the first message creates it': "grp chat send general 'hello everybody'",
+      'To a room': "grp chat send general 'hello everybody'",
       'As one of several accounts that are logged in': "grp chat send general 'hello' --as bob",
       'Each line of a file, to one person': 'grp chat send @bob - --json < lines.txt',
     },
@@ -526,16 +525,7 @@ Exit code 7: no majority was reached within --timeout (default: 10s). Exit code 
 
       const messages = await this.withChat(flags, async (client) => {
         const sent = [];
-        for await (const text of typed === '-' ? pipedTexts() : [typed]) {
-          const message = await client.send(args.room, text);
-          sent.push(message);
-          // Only the first message can have created the room, and a direct conversation is never public.
-          if (sent.length > 1 || args.room.startsWith('@')) continue;
-          if (await hasCreatedRoom(client, message)) warnOfNewRoom(args.room);
-          else if (message.sequence - (message.skipped ?? 0) === 1) {
-            this.say(`The room ${sanitizeText(args.room)} is new: this is its first message.`);
-          }
-        }
+        for await (const text of typed === '-' ? pipedTexts() : [typed]) sent.push(await client.send(args.room, text));
         return sent;
       });
       const last = messages.at(-1);

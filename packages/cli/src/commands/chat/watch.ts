@@ -242,8 +242,8 @@ async function greet(
 ): Promise<void> {
   const leaving = process.stdin.isTTY ? ' /quit or Ctrl-D leaves. /help lists the commands.' : '';
   grp.say(`You write as ${sanitizeText(name)}.${leaving}`);
-  if (incarnation === undefined && (await isMissingRoom(client, room))) {
-    warn(`The room ${sanitizeText(room)} does not exist. If your message creates it, it is public.`);
+  if (incarnation === undefined && !/^#?general$/.test(room) && (await isMissingRoom(client, room))) {
+    warn(`The room ${sanitizeText(room)} does not exist, so it takes no messages. Join it or create it first.`);
   }
 }
 

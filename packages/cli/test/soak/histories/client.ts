@@ -181,7 +181,7 @@ async function chat(): Promise<never> {
     await client.login(...account).catch(() => sleep(500));
   }
   const follow = async (): Promise<void> => {
-    for await (const { text: payload, sequence } of client.watch('storm')) {
+    for await (const { text: payload, sequence } of client.watch('general')) {
       report({ type: 'delivered', of: 'chat', node: name, payload, sequence, view: 1 });
     }
   };
@@ -189,7 +189,7 @@ async function chat(): Promise<never> {
   for (let number = 0; ; number++) {
     await sleep(Math.random() * pauseMs);
     const payload = `${name}:${number}`;
-    const sent = await client.send('storm', payload, { timeoutMs: writeMs }).catch(() => undefined);
+    const sent = await client.send('general', payload, { timeoutMs: writeMs }).catch(() => undefined);
     if (sent !== undefined) {
       report({ type: 'acknowledged', of: 'chat', at: now(), payload, sequence: sent.sequence, view: 1 });
     }

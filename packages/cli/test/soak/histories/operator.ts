@@ -90,6 +90,7 @@ const probes: Readonly<Record<string, (url: string, text: string) => Promise<voi
   },
   async chat(url, text) {
     const [client, room] = [await chatAt(url), `probe${urls.indexOf(url)}`];
+    await client.join(room, { timeoutMs: waitMs });
     await client.send(room, text, { timeoutMs: waitMs });
     const messages = await client.history(room);
     check(messages.at(-1)?.text === text, 'it reads another message');

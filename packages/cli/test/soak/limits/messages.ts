@@ -14,12 +14,13 @@ import { forEach, type Cluster, type Rig } from './rig.ts';
 
 async function openChat(rig: Rig, cluster: Cluster) {
   const chat = await connectChatClient(rig, cluster);
-  return { cluster, chat, serves: () => rig.serves(() => chat.send('probe', 'x')) };
+  return { cluster, chat, serves: () => rig.serves(() => chat.send('general', 'x')) };
 }
 
 async function chatMessage(rig: Rig, bytesMax: number): Promise<void> {
   const { chat, serves } = await openChat(rig, await rig.shared('chat'));
   const longest = 'ä'.repeat(bytesMax / 2);
+  await chat.join('long');
   await chat.send('long', longest);
   assert.equal((await chat.history('long'))[0]?.text, longest);
   await serves();
@@ -64,6 +65,7 @@ async function browsers(rig: Rig, countMax: number): Promise<void> {
 async function search(rig: Rig, countMax: number): Promise<void> {
   const { chat, serves } = await openChat(rig, await rig.fresh({ role: 'chat' }));
   const found = async (word: string): Promise<number> => (await chat.search(word)).messages.length;
+  for (const room of ['team', 'builds-0', 'builds-1']) await chat.join(room);
   await chat.send('team', 'the invoice is paid');
   await forEach([2, countMax], 256, (index) => chat.send(`builds-${index % 2}`, 'build is green'));
   await serves();

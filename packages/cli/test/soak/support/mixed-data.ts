@@ -106,6 +106,7 @@ export class Data {
     await this.#kv.txn({ if: [{ key, value: `${round - (round % 2)}` }], do: [{ delete: `key-${round % 5}` }] });
     if (round % 20 === 19) await this.#kv.compact(revision).catch(() => {});
     const room = `room-${round % 3}`;
+    await this.#ann.join(room, longWait);
     const { sequence } = await this.#ann.send(room, `message ${round}`, longWait);
     if (round % 5 === 0) await this.#ann.deleteMessage(room, sequence + (round % 2), longWait).catch(() => {});
     if (round % 7 === 0) await this.#ann.markRead(room, sequence, longWait);

@@ -109,7 +109,11 @@ export const stores: Readonly<Record<string, Store>> = {
       await client.register('ann', password).catch(() => {}); // a later client finds the account
       const token = await client.login('ann', password);
       return {
-        write: (number) => client.send(`room${Math.floor(number / itemsAtOnce)}`, textOf(number, 500)),
+        async write(number) {
+          const room = `room${Math.floor(number / itemsAtOnce)}`;
+          await client.join(room);
+          return client.send(room, textOf(number, 500));
+        },
         remove: (from, to) => forEach(from / itemsAtOnce, to / itemsAtOnce, (at) => client.deleteRoom(`room${at}`)),
         async visit(number) {
           const own = new ChatClient({ servers, token });
