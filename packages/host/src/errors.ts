@@ -39,6 +39,11 @@ export const nodeError = defineErrors({
   },
 
   // Options, and the files that they name.
+  NODE_WEB_PROXY_MISSING: {
+    kind: 'usage',
+    message: 'The web page at $host would take every host for its proxy.',
+    hint: "Name the proxy's address with --web-proxy, or webProxies in a program. For a proxy on this host, let the page listen on 127.0.0.1.",
+  },
   NODE_WEB_PLAIN: {
     kind: 'usage',
     message: 'The web page at $host would receive passwords from other hosts without encryption.',
@@ -246,6 +251,11 @@ export const httpError = defineErrors({
     kind: 'denied',
     message: 'The Host header is not an address of this machine.',
     hint: 'Use 127.0.0.1, [::1] or localhost in the URL, or send a token of the node. This check protects the node from web pages.',
+  },
+  NODE_WEB_NOT_PROXY: {
+    kind: 'denied',
+    message: 'This port serves only the proxies of the web page, and $address is not one of them.',
+    hint: "Open the page through its proxy. If this is the proxy's address, add it to the node's --web-proxy.",
   },
   NODE_ORIGIN_REFUSED: {
     kind: 'denied',

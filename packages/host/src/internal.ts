@@ -1,6 +1,6 @@
 // For other packages of grp. These names can change in any release.
 export { parseKey, proveKeyFile } from '@grp/certificates/internal';
-export { isOwnHost, isWildcard } from '@grp/transport-udp/internal';
+export { allowList, isOwnHost, isWildcard } from '@grp/transport-udp/internal';
 export { readOwnText, openDataDir } from './data/data-dir.ts';
 export { diskContents, type DiskContents } from './data/disk-contents.ts';
 export { History, type HistoryKind } from './data/history.ts';

@@ -51,6 +51,8 @@ export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
   readonly s3Domains?: readonly string[] | undefined;
   /** Whether the web page is behind a proxy that serves browsers over TLS (default false). */
   readonly webBehindProxy?: boolean | undefined;
+  /** The IP addresses or CIDR ranges of those proxies. Required unless `web` is on loopback. */
+  readonly webProxies?: readonly string[] | undefined;
   /** The tags that this node publishes to the other members through swim. */
   readonly tags?: Tags | undefined;
   /**

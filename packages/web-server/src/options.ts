@@ -1,4 +1,4 @@
-import { text, toggle } from '@grp/host/api';
+import { text, texts, toggle } from '@grp/host/api';
 
 /** The options of the web page. */
 export interface WebPageOptions {
@@ -16,6 +16,11 @@ export interface WebPageOptions {
    * the node has `tlsCert`.
    */
   readonly behindProxy?: boolean | undefined;
+  /**
+   * With `behindProxy`, the IP addresses or CIDR ranges of the proxies on other hosts. Only they and loopback may use the
+   * page's port. Required unless `address` is on loopback.
+   */
+  readonly proxies?: readonly string[] | undefined;
 }
 
 /** The role's name, summary and flags, for the command line and its help. */
@@ -34,6 +39,10 @@ export const webHelp = {
       ...toggle('declare that browsers reach the web page through a proxy that provides TLS'),
       typedAs: 'web-behind-proxy',
     },
+    proxies: {
+      ...texts('with --web-behind-proxy, the address or network of a proxy on another host', 'CIDR', 64),
+      typedAs: 'web-proxy',
+    },
   },
-  aliases: { web: 'address', webFiles: 'files', webBehindProxy: 'behindProxy' },
+  aliases: { web: 'address', webFiles: 'files', webBehindProxy: 'behindProxy', webProxies: 'proxies' },
 };

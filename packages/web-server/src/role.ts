@@ -11,7 +11,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { LocalChat } from '@grp/chat';
-import { formatAddress, GrpError, type Logger } from '@grp/core';
+import { formatAddress, GrpError } from '@grp/core';
 import { parseAddress, tryParseAddress } from '@grp/core/internal';
 import type { ClientListener, Membership, RunningRole } from '@grp/host';
 import { httpError, portOfRole } from '@grp/host/api';
@@ -30,6 +30,7 @@ import { createChatAccess, type ChatSecurity } from './chat-access.ts';
 import { fileScope, type FileScopeParts } from './file-routes.ts';
 import { messageStream } from './message-stream.ts';
 import type { WebPageOptions } from './options.ts';
+import { admitOnlyProxies, warnOfLongerChain } from './proxies.ts';
 import { roomRoutes } from './room-routes.ts';
 import { logoutPath, sessionRoutes } from './session-routes.ts';
 import { createTickets } from './tickets.ts';
@@ -57,21 +58,6 @@ function recordRefusals(app: FastifyInstance, listener: ClientListener<Socket>):
   });
 }
 
-/**
- * Logs one warning if `X-Forwarded-For` has more entries than the configured number of proxies. If there really are
- * more proxies, a proxy's address is mistaken for the visitor's, and all visitors share one rate limit.
- */
-function warnOfLongerChain(app: FastifyInstance, hops: number, logger: Logger): void {
-  let hasWarned = false;
-  app.addHook('onRequest', async ({ headers, ip }) => {
-    const entries = hasWarned ? 0 : String(headers['x-forwarded-for'] ?? '').split(',').length;
-    if (entries <= hops) return;
-    hasWarned = true;
-    const hint = 'If this address belongs to a proxy of yours, raise the setting host.webProxyHops.';
-    logger.log('warn', 'web.proxy-chain', { entries, hops, address: ip.slice(0, 64), hint });
-  });
-}
-
 const closeGraceMs = 500;
 const othersMax = 16;
 
@@ -85,7 +71,7 @@ type RunningPage = RunningRole<undefined> & { pageUrl(): string | undefined };
 export function openWebRole(context: InternalRoleContext, own: WebPageOptions): RunningPage {
   const { options, clock, membership, host, report } = context;
   const { given, config, logger, tls } = options;
-  const { behindProxy = false } = own;
+  const { behindProxy = false, proxies = [] } = own;
   const at = parseAddress(own.address);
   // Users of the page have no client certificates.
   const listener = context.clients.listener('web', { asksCertificate: false, isBehindProxy: behindProxy });
@@ -94,7 +80,10 @@ export function openWebRole(context: InternalRoleContext, own: WebPageOptions): 
   const server = createServer({ config, clock, logger, report, guard: guardPage, proxyHops });
   const { app } = server;
   recordRefusals(app, listener);
-  if (behindProxy) warnOfLongerChain(app, proxyHops, logger);
+  if (behindProxy) {
+    admitOnlyProxies(app, proxies);
+    warnOfLongerChain(app, proxyHops, logger);
+  }
   // The URLs of the page on other nodes. A browser moves to one of them if this node stops. Behind a proxy, that
   // would bypass the proxy and its TLS, so it is left to the proxy to choose another node.
   const others = () => (behindProxy ? [] : othersWith(membership, 'web').slice(0, othersMax).map(urlOf));

@@ -21,7 +21,9 @@ test('other hosts do not get a page without TLS', async () => {
 
 test('with a key, the page is served with TLS, or plainly behind a proxy', async () => {
   const keys = [Buffer.alloc(32, 1)];
-  const page = (behindProxy: boolean) => [webPage({ address: '0.0.0.0:0', page: 'none', behindProxy })];
+  const page = (behindProxy: boolean) => [
+    webPage({ address: '0.0.0.0:0', page: 'none', behindProxy, proxies: behindProxy ? ['10.0.0.0/8'] : [] }),
+  ];
   await using direct = await createHost({ roles: page(false), keys, advertise: '198.51.100.7' });
   expect(direct.status()).toMatchObject({ web: expect.stringMatching(/^https:/) });
   await using proxied = await createHost({ roles: page(true), keys, advertise: '198.51.100.7' });
@@ -32,4 +34,13 @@ test('with a key, the page is served with TLS, or plainly behind a proxy', async
   });
   await expect(createHost({ roles: page(true) })).rejects.toMatchObject({ code: 'PORT_UNPROTECTED' });
   await (await createHost({ roles: page(true), insecure: true })).close();
+});
+
+test.each([
+  [{ address: '0.0.0.0:0', behindProxy: true }, 'NODE_WEB_PROXY_MISSING'],
+  [{ address: '0.0.0.0:0', behindProxy: true, proxies: ['nginx'] }, 'NETWORK_CIDR_INVALID'],
+  [{ address: '127.0.0.1:0', proxies: ['10.0.0.5'] }, 'NODE_OPTION_INVALID'],
+])('%j is refused', async (options, code) => {
+  const roles = [webPage({ ...options, page: 'none' })];
+  await expect(createHost({ roles, insecure: true })).rejects.toMatchObject({ code });
 });

@@ -37,7 +37,8 @@ type RoleFlagName =
   | 's3-domain'
   | 'web'
   | 'web-files'
-  | 'web-behind-proxy';
+  | 'web-behind-proxy'
+  | 'web-proxy';
 
 /** Returns the flags of all built-in roles, except those in `without`. */
 export function builtInRoleFlags<Without extends RoleFlagName = never>(

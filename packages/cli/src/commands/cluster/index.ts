@@ -152,7 +152,7 @@ Each node uses 8 ports, or 16 if it has the role kv. The ports of n1 start at --
     record: toggle('record all nodes, for "lab replay" and "lab export"'),
     ...nodeFlags,
     // Leave out the flags for the web page and S3, because `bringUp` sets these up separately for each node.
-    ...builtInRoleFlags(['web', 'web-files', 'web-behind-proxy', 's3', 's3-domain']),
+    ...builtInRoleFlags(['web', 'web-files', 'web-behind-proxy', 'web-proxy', 's3', 's3-domain']),
   },
   oneNode: false,
   shared: { sets: [...sharedNodeFlags, 'record', 'nodes', 'base-port', 'detach'] },

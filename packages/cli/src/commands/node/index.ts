@@ -117,6 +117,7 @@ A custom role is a module whose default export is created with defineRole from @
       'web',
       'web-files',
       'web-behind-proxy',
+      'web-proxy',
       'jobs',
       'shutdown-wait',
     ],
