@@ -38,7 +38,7 @@ export function openConsoleRole(
   const { tokens } = context.clients;
   const admission = { token, readers: () => tokens.secretsWith('read'), name: () => context.name, clock };
   const { events: hub, history } = host;
-  const { config, keyring, tls, given } = options;
+  const { config, keyring, clientCa, given } = options;
   const { eventClientsMax } = config;
   const api = context.service(httpApi);
   invariant(api !== undefined, 'the HTTP API is opened before the roles that need it');
@@ -53,7 +53,7 @@ export function openConsoleRole(
   const settings = { keyFile: keyFile && resolve(keyFile), tokenFile: tokenFile && resolve(tokenFile), dfsReplicas };
   const get = (url: string) => app.inject({ url, headers: defined({ authorization: token() && `Bearer ${token()}` }) });
   const [ports, label] = [host.statusStreams, given.label];
-  const needsCertificate = tls?.ca !== undefined;
+  const needsCertificate = clientCa !== undefined;
   const channel = openPeerChannel({ ...admission, ports, label, keyring, needsCertificate, tokens, get, hub });
   const local = async (requestToken: string | undefined) => ({
     ...(await localDocuments(app, { clock, token: requestToken, groups: groups() })),

@@ -11,7 +11,7 @@ import { expect, test } from 'vitest';
 import { ClientPorts } from '../src/clients/client-ports.ts';
 import { plainPolicy } from '../src/clients/plain-policy.ts';
 import { Refusals } from '../src/clients/refusals.ts';
-import { checkRenewal, readTls, type TlsFiles } from '../src/clients/tls-files.ts';
+import { checkClientCa, checkRenewal, readTls, type TlsFiles } from '../src/clients/tls-files.ts';
 import { defineRole } from '../src/roles/define-role.ts';
 import type { HostOptions } from '../src/host.ts';
 import type { ResolvedOptions } from '../src/options/options.ts';
@@ -80,7 +80,8 @@ test('new TLS files are refused if they lock out the clients of the old ones', a
   const renew = async (contents: Contents, wallMs = now) => checkRenewal(old, await read(contents), wallMs);
   await renew({ tlsCert: renewedPair.cert, tlsKey: renewedPair.key });
   await expect(renew({ tlsCert: appPair.cert, tlsKey: appPair.key })).rejects.toThrow('not for servers');
-  await expect(renew({ tlsClientCa: appPair.cert })).rejects.toThrow('no root certificate');
+  expect(() => checkClientCa(Buffer.from(teamCa), Buffer.from(appPair.cert))).toThrow('no root certificate');
+  checkClientCa(Buffer.from(appPair.cert), Buffer.from(appPair.cert));
   const later = { ...old, cert: Buffer.from(testCertificate) }; // valid from 2026 to 2126
   expect(() => checkRenewal(old, later, Date.parse('2021-01-01'))).toThrow('not valid yet');
   expect(() => checkRenewal(later, old, Date.parse('2125-01-01'))).toThrow('has expired');
@@ -166,9 +167,9 @@ test.each([
 test.each([
   [{ keyring: {} }, { servesProbes: true }, 'loopback', 'anywhere'],
   [{ keyring: {} }, {}, 'loopback', 'nowhere'],
-  [{ keyring: {}, tls: { ca: teamCa } }, { servesProbes: true }, 'nowhere', 'loopback'],
-  [{ keyring: {}, tls: { ca: teamCa } }, {}, 'nowhere', 'nowhere'],
-  [{ keyring: {}, tls: { ca: teamCa } }, { asksCertificate: false }, 'loopback', 'nowhere'],
+  [{ keyring: {}, tls: {}, clientCa: teamCa }, { servesProbes: true }, 'nowhere', 'loopback'],
+  [{ keyring: {}, tls: {}, clientCa: teamCa }, {}, 'nowhere', 'nowhere'],
+  [{ keyring: {}, tls: {}, clientCa: teamCa }, { asksCertificate: false }, 'loopback', 'nowhere'],
   [{ tls: {} }, { servesProbes: true }, 'nowhere', 'nowhere'],
 ])('who may send requests and health probes without TLS (%#)', (secrets, how, requests, probes) => {
   expect(plainPolicy(secrets as unknown as ResolvedOptions, how)).toEqual({ requests, probes });

@@ -210,6 +210,19 @@ test('with a client CA, key holders get in too, and nobody else does', async () 
   expect(await verdict(node, '/v1/node/key-file?challenge=a')).toBe('ok');
 });
 
+test('a client CA works with the certificate that comes from the key, and can be replaced', async () => {
+  const tlsClientCa = await secretFile(teamCa);
+  const node = await open({ tlsClientCa });
+  const app = { tls: { ...trusting, ...appPair } };
+  expect(await verdict(node, status, app)).toBe('ok');
+  expect(await verdict(node, status, { tls: trusting })).toBe('closed');
+  expect(await verdict(node, status)).toBe('NODE_KEY_NEEDED');
+
+  await writeFile(tlsClientCa, otherHolder.ca);
+  await node.reload();
+  expect([await verdict(node, status, app), await verdict(node, status, { tls: holder })]).toEqual(['closed', 'ok']);
+});
+
 test('a client without a certificate does not get past the client CA by resuming its session', async () => {
   const node = await open({ ...(await ownCertificate()), tlsClientCa: await secretFile(teamCa) });
   const tls = { ca: teamCa, servername: 'localhost' };

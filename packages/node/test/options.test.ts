@@ -102,7 +102,7 @@ test.each([
   [{ tlsCert: 'cert' }, 'tlsKey is missing'],
   [{ tlsKey: 'key' }, 'tlsCert is missing'],
   [{ tlsCert: 'cert', tlsKey: 'key', tlsCa: 'cert' }, 'has no option tlsCa'],
-  [{ tlsClientCa: 'cert' }, 'tlsCert and tlsKey are missing'],
+  [{ tlsClientCa: 'cert' }, 'a cluster key, or tlsCert and tlsKey'],
   [{ tlsCert: 'text', tlsKey: 'key' }, 'text has no valid certificate'],
   [{ tlsCert: 'key', tlsKey: 'key' }, 'key has no valid certificate: it has a private key instead'],
   [{ tlsCert: 'cert', tlsKey: 'cert' }, 'has no private key'],

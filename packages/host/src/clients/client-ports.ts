@@ -59,6 +59,8 @@ export class ClientPorts implements Clients {
   /** The host on which each client port listens, by the name of the port. */
   readonly #listeningHosts = new Map<string, string>();
   #tls: TlsFiles | undefined;
+  /** The current CA from which clients without the key must have a certificate. */
+  clientCa: Buffer | undefined;
   /** The first of this node's DNS names that its certificate covers, if any. */
   certifiedName: string | undefined;
 
@@ -83,7 +85,7 @@ export class ClientPorts implements Clients {
         this.#renewPorts();
         for (const listener of this.#authorityListeners) listener();
       });
-    if (options.tls !== undefined) this.setTls(options.tls);
+    this.setTls(options.tls, options.clientCa);
   }
 
   listener(name: string, how: ListenerOptions = {}): NodeListener {
@@ -158,10 +160,11 @@ export class ClientPorts implements Clients {
   }
 
   /** Switches all open ports to these TLS files, and keeps the files for ports that are opened later. */
-  setTls(tls: TlsFiles): void {
+  setTls(tls: TlsFiles | undefined, clientCa: Buffer | undefined): void {
     this.#tls = tls;
-    const certificate = new X509Certificate(tls.cert);
-    this.certifiedName = this.#options.names.find((name) => certificate.checkHost(name) !== undefined);
+    this.clientCa = clientCa;
+    const certificate = tls && new X509Certificate(tls.cert);
+    this.certifiedName = this.#options.names.find((name) => certificate?.checkHost(name) !== undefined);
     this.#renewPorts();
   }
 
@@ -217,7 +220,7 @@ export class ClientPorts implements Clients {
   /** Returns the current certificates of a port, or undefined if it has no TLS. */
   #tlsFor(how: ListenerOptions): PortTls | undefined {
     const derived = this.#derivedFor(how)?.all() ?? [];
-    return this.#tls === undefined && derived.length === 0 ? undefined : new PortTls(this.#tls, derived, how);
+    return this.#tls === undefined && derived.length === 0 ? undefined : new PortTls(this.#tls, derived, this.clientCa, how);
   }
 
   #renewPorts(): void {

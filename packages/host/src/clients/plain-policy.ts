@@ -24,13 +24,13 @@ interface PlainPolicy {
 }
 
 /** Returns the policy of one port. It holds while the node runs, because a reload only replaces existing secrets. */
-export function plainPolicy({ keyring, tls, isInsecure }: ResolvedOptions, how: ListenerOptions): PlainPolicy {
+export function plainPolicy({ keyring, tls, clientCa, isInsecure }: ResolvedOptions, how: ListenerOptions): PlainPolicy {
   // A port behind a proxy gets no certificate from the key.
   const usesKey = keyring !== undefined && how.isBehindProxy !== true;
   if (!usesKey) return { requests: tls === undefined ? 'anywhere' : 'nowhere', probes: 'nowhere' };
 
   // A client without TLS would get around the client CA, even if it is only a proxy on this machine.
-  const needsClientCertificate = tls?.ca !== undefined && how.asksCertificate !== false;
+  const needsClientCertificate = clientCa !== undefined && how.asksCertificate !== false;
   const servesProbes = how.servesProbes === true;
   if (needsClientCertificate) return { requests: 'nowhere', probes: servesProbes ? 'loopback' : 'nowhere' };
   return {

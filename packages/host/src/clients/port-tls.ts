@@ -26,9 +26,9 @@ export class PortTls {
   readonly #contexts = new Map<Derived | undefined, SecureContext>();
 
   /** Needs `own` or at least one entry in `derived`. */
-  constructor(own: TlsFiles | undefined, derived: readonly Derived[], { asksCertificate = true } = {}) {
+  constructor(own: TlsFiles | undefined, derived: readonly Derived[], clientCa: Buffer | undefined, { asksCertificate = true } = {}) {
     this.#derived = derived;
-    this.clientCa = asksCertificate ? own?.ca : undefined;
+    this.clientCa = asksCertificate ? clientCa : undefined;
     this.seeksKeyHolders = asksCertificate && derived.length > 0;
     const credentials = own ?? derived[0]?.server;
     invariant(credentials !== undefined, 'a port with TLS has a certificate');

@@ -33,25 +33,19 @@ export interface TlsFiles {
 
 /**
  * Reads the certificate, the key and the client CA, and checks that a handshake succeeds with them. Returns undefined
- * if none of them is configured.
+ * without a certificate.
  * @throws GrpError NODE_OPTION_INVALID, NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS, NODE_TLS_INVALID
  */
 export async function readTls(options: TlsOptions): Promise<TlsFiles | undefined> {
-  const { tlsCert, tlsKey, tlsClientCa } = options;
-  if (tlsCert === undefined && tlsKey === undefined) {
-    if (tlsClientCa === undefined) return undefined;
-    throw missing(
-      'tlsClientCa',
-      'it says whose clients are let in, so the node must serve TLS: tlsCert and tlsKey are missing',
-    );
-  }
+  const { tlsCert, tlsKey } = options;
+  if (tlsCert === undefined && tlsKey === undefined) return undefined;
   if (tlsKey === undefined) throw missing('tlsCert', 'tlsKey is missing: the private key of the certificate');
   if (tlsCert === undefined) throw missing('tlsKey', 'tlsCert is missing: the certificate of the key');
   const certificates = await readCertificates(tlsCert);
   const key = parsePrivateKey(await readSecret(tlsKey), (problem) =>
     invalid(`${tlsKey} has no private key: ${problem}`),
   );
-  const ca = tlsClientCa === undefined ? undefined : await readCertificates(tlsClientCa);
+  const ca = await readClientCa(options);
   const chain = chainFor(certificates.toString(), key);
   if (chain === undefined) throw invalid(`the key in ${tlsKey} is not that of the certificate in ${tlsCert}`);
   const files = { cert: Buffer.from(chain), key: Buffer.from(key), ca };
@@ -59,6 +53,14 @@ export async function readTls(options: TlsOptions): Promise<TlsFiles | undefined
     throw invalid(`no handshake succeeds with ${tlsCert}: ${causeText(cause)}`);
   });
   return files;
+}
+
+/**
+ * Reads the CA from which clients must have a certificate, if one is configured.
+ * @throws GrpError NODE_FILE_UNREADABLE, NODE_TLS_INVALID
+ */
+export async function readClientCa({ tlsClientCa }: TlsOptions): Promise<Buffer | undefined> {
+  return tlsClientCa === undefined ? undefined : readCertificates(tlsClientCa);
 }
 
 /**
@@ -102,15 +104,13 @@ const serverAuth = '1.3.6.1.5.5.7.3.1';
  * Checks for problems that `tryHandshake` does not notice, but that lock clients out once certificates are verified.
  * Maps the description of each problem to whether the files have it.
  */
-function lockoutsOf({ cert, ca }: TlsFiles, wallMs: number): Readonly<Record<string, boolean>> {
+function lockoutsOf({ cert }: TlsFiles, wallMs: number): Readonly<Record<string, boolean>> {
   const { validFrom, validTo, keyUsage } = new X509Certificate(cert);
   return {
     'the new certificate has expired': wallMs > Date.parse(validTo),
     'the new certificate is not valid yet by the clock of this host': wallMs < Date.parse(validFrom),
     'the new certificate is not for servers':
       (keyUsage as readonly string[] | undefined)?.includes(serverAuth) === false,
-    'the file of the client CA has no root certificate':
-      ca !== undefined && !authoritiesIn(ca).some(({ issuer, subject }) => issuer === subject),
   };
 }
 
@@ -124,6 +124,12 @@ export function checkRenewal(old: TlsFiles, next: TlsFiles, wallMs: number): voi
   for (const [problem, holds] of Object.entries(lockoutsOf(next, wallMs))) {
     if (holds && before[problem] !== true) throw invalid(problem);
   }
+}
+
+/** Like `checkRenewal`, for the client CA. */
+export function checkClientCa(old: Buffer, next: Buffer): void {
+  const hasRoot = (ca: Buffer): boolean => authoritiesIn(ca).some(({ issuer, subject }) => issuer === subject);
+  if (hasRoot(old) && !hasRoot(next)) throw invalid('the file of the client CA has no root certificate');
 }
 
 /** Parses all certificates in a CA file. */

@@ -49,14 +49,14 @@ async function addressesOf(at: HostPort): Promise<readonly string[]> {
  * @throws GrpError PORT_UNPROTECTED, NODE_TOKEN_NEEDED, NODE_ADDRESS_UNUSABLE
  */
 export async function requireProtectedPorts(options: ResolvedOptions): Promise<void> {
-  const { ports, hostOf, portOf, http, keyring, tokens, tls } = options;
+  const { ports, hostOf, portOf, http, keyring, tokens, clientCa } = options;
   for (const [name, port] of ports) {
     const at = { host: hostOf(name), port: portOf(name) };
     await requireProtectedPort(options, { name, at, isForClients: isForClients(port) });
   }
   if (isLoopback(http.host)) return;
   // The API gives access to everything, so even an insecure node must know who its clients are.
-  if (keyring === undefined && tokens.length === 0 && tls?.ca === undefined) {
+  if (keyring === undefined && tokens.length === 0 && clientCa === undefined) {
     throw nodeError('NODE_TOKEN_NEEDED', { context: { host: http.host } });
   }
   await requireProtectedPort(options, { name: 'HTTP', at: http, isForClients: true });
@@ -66,7 +66,7 @@ export async function requireProtectedPorts(options: ResolvedOptions): Promise<v
  * Whether the node has a cluster key, and serves its APIs only to holders of the key or a token. If it has a client CA
  * and no token file, the handshake alone decides who gets in.
  */
-export function needsKeyOrToken({ keyring, given, tls, isInsecure, http }: ResolvedOptions): boolean {
+export function needsKeyOrToken({ keyring, given, clientCa, isInsecure, http }: ResolvedOptions): boolean {
   if (keyring === undefined) return false;
-  return given.tokenFile !== undefined || (tls?.ca === undefined && !(isInsecure && isLoopback(http.host)));
+  return given.tokenFile !== undefined || (clientCa === undefined && !(isInsecure && isLoopback(http.host)));
 }

@@ -206,6 +206,8 @@ export interface ResolvedOptions<Role extends ListedRole = ListedRole> {
   /** The token that the node itself sends, as of the start. `HostContext.token` returns the current one. */
   readonly token: string | undefined;
   readonly tls: TlsFiles | undefined;
+  /** The CA from which clients without the key must have a certificate, as of the start. */
+  readonly clientCa: Buffer | undefined;
   /** The CA that signed the other nodes' certificates. If undefined, the default CAs of Node.js are trusted. */
   readonly trust: Buffer | undefined;
   readonly config: ConfigOf<typeof hostConfig.table>;

@@ -3,7 +3,7 @@
 import type { Clock, Keyring } from '@grp/core';
 import { hexOf } from '@grp/core/internal';
 import type { ClientPorts } from '../clients/client-ports.ts';
-import { checkRenewal, readTls } from '../clients/tls-files.ts';
+import { checkClientCa, checkRenewal, readClientCa, readTls } from '../clients/tls-files.ts';
 import type { ResolvedOptions } from './options.ts';
 import type { RunningRole } from '../roles/running-role.ts';
 import { readKeyFile, readTokens } from './secrets.ts';
@@ -32,15 +32,15 @@ export function secretsReload(options: ResolvedOptions, { clients, clock, roles 
     const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
     const [old, tls] = [clients.tls(), await readTls(given)];
     if (old !== undefined && tls !== undefined) checkRenewal(old, tls, clock.wallMs());
+    const [oldCa, clientCa] = [clients.clientCa, tls?.ca ?? (await readClientCa(given))];
+    if (oldCa !== undefined && clientCa !== undefined) checkClientCa(oldCa, clientCa);
     // Replace the keys only if the file has changed. They may have been rotated in the running cluster without touching
     // the file, and a reload for another reason, such as log rotation, must not bring back the old keys.
     const hasNewKeys = keys !== undefined && comparableKeys(keys) !== known;
     if (hasNewKeys && keyring !== undefined) replaceKeys(keyring, keys);
     known = comparableKeys(keys);
-    if (tls !== undefined) {
-      clients.setTls(tls);
-      for (const role of roles()) role.reload?.(tls);
-    }
+    if ((tls ?? clientCa) !== undefined) clients.setTls(tls, clientCa);
+    if (tls !== undefined) for (const role of roles()) role.reload?.(tls);
     logger.log('info', 'node.reloaded', {
       keys: hasNewKeys,
       token: tokens.length > 0,

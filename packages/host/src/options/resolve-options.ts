@@ -9,7 +9,7 @@ import { tryParseAddress, guardedLogger, isInsecure, keyBytes, asPassed } from '
 import { allowList } from '@grp/transport-udp/internal';
 import { ownAddresses, readCluster, roleAddresses } from '../network/addresses.ts';
 import { isCertifiable } from '../clients/derived-certificates.ts';
-import { readTls, readTrust } from '../clients/tls-files.ts';
+import { readClientCa, readTls, readTrust } from '../clients/tls-files.ts';
 import { Tokens } from '../clients/tokens.ts';
 import { hostConfig } from '../config.ts';
 import { invalidOption } from '../roles/define-role.ts';
@@ -50,6 +50,9 @@ export async function resolveOptions(
   allowList(given.allowClients); // throws for an invalid range
   const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile, { hasKey });
   const tls = await readTls(given);
+  if (given.tlsClientCa !== undefined && tls === undefined && !hasKey) {
+    throw invalidOption('tlsClientCa', 'the node must serve TLS, so it needs a cluster key, or tlsCert and tlsKey');
+  }
   const { hostOf, portOf } = roleAddresses(given, base, cluster, ports);
   const options = {
     given,
@@ -66,6 +69,7 @@ export async function resolveOptions(
     tokens,
     token: new Tokens(tokens).own(),
     tls,
+    clientCa: tls?.ca ?? (await readClientCa(given)),
     keyring: await loadKeyring(given, parts),
     isInsecure: isInsecure(given.insecure),
     trust: await readTrust(given),
