@@ -119,7 +119,11 @@ export class ClientPorts implements Clients {
             clock: this.#clock,
             refused,
             report: this.#report,
-            admits: (socket) => this.#admitOrClose(name, socket),
+            admits: (socket) => {
+              const isAdmitted = this.#admitOrClose(name, socket);
+              if (isAdmitted) derived?.reachedAt(unmappedAddress(socket.localAddress));
+              return isAdmitted;
+            },
           },
         );
         this.#openPorts.set(port, how);

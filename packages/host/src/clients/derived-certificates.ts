@@ -4,7 +4,7 @@ import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { loadDerivation, type Authority, type Credentials } from '@grp/certificates/internal';
 import type { Cancel, Keyring } from '@grp/core';
-import { hexOf } from '@grp/core/internal';
+import { hexOf, isLoopback } from '@grp/core/internal';
 import { interfaceAddresses } from '@grp/transport-udp/internal';
 
 /** The authority of one cluster key, and the certificate that it has issued to this node. */
@@ -28,6 +28,8 @@ export class DerivedCertificates {
   #derive: ((key: Uint8Array) => Authority) | undefined;
   /** By the key in hex, in the order of the keyring. */
   #byKey: ReadonlyMap<string, Derived> = new Map();
+  /** The hosts that the current certificates name. */
+  #certified: readonly string[] = [];
   /** Stops following the keyring, which may belong to the program and outlive the node. */
   readonly stop: Cancel;
 
@@ -59,12 +61,18 @@ export class DerivedCertificates {
     this.#update(new Map());
   }
 
+  /** Call this with the address at which a client has arrived. The machine may have gained it since the last issue. */
+  reachedAt(address: string): void {
+    if (this.#certified.includes(address) || isLoopback(address)) return;
+    if (interfaceAddresses().includes(address)) this.#update(new Map());
+  }
+
   /** Derives an entry for each installed key that has none in `kept`. */
   #update(kept: ReadonlyMap<string, Derived>): void {
     const derive = this.#derive;
     if (derive === undefined) return;
-    const hosts = [...machineHosts(), ...this.#hosts].filter(isCertifiable);
-    const issue = (authority: Authority): Derived => ({ authority, server: authority.issueServer(hosts) });
+    if (kept.size === 0) this.#certified = [...machineHosts(), ...this.#hosts].filter(isCertifiable);
+    const issue = (authority: Authority): Derived => ({ authority, server: authority.issueServer(this.#certified) });
     const entries = this.#keyring
       .keys()
       .map((key) => [hexOf(key), kept.get(hexOf(key)) ?? issue(derive(key))] as const);
