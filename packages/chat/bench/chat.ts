@@ -127,8 +127,13 @@ function session(address: string, tls: ClientTls | undefined): Promise<string> {
       const response = await client.ask('/grp.chat.v1.Chat/Login', encodeShape(methods.login[1], account));
       const token = response && decodeShape(methods.login[2], response)?.token;
       for (const [index, room] of rooms.entries()) {
-        const join = encodeShape(methods.joinRoom[1], { requestId: requestId.with(0, 2 + index), room, invitation: '' });
-        if (!(await client.ask('/grp.chat.v1.Chat/JoinRoom', join, { authorization: `Bearer ${token}` }))) return undefined;
+        const join = encodeShape(methods.joinRoom[1], {
+          requestId: requestId.with(0, 2 + index),
+          room,
+          invitation: '',
+        });
+        if (!(await client.ask('/grp.chat.v1.Chat/JoinRoom', join, { authorization: `Bearer ${token}` })))
+          return undefined;
       }
       return token;
     } finally {

@@ -27,8 +27,10 @@ test('a client connects with TLS when it gets the certificate to trust', async (
   const config = { timeoutMs: 1_000 };
   await expect(signUp('bob', { config }), 'no TLS').rejects.toMatchObject({ code: 'CHAT_UNREACHABLE' });
   await expect(signUp('bob', { config, tls: {} }), 'other authorities').rejects.toMatchObject({
-    code: 'CHAT_UNREACHABLE',
+    code: 'TLS_REFUSED',
+    hint: expect.stringContaining('tls.ca'),
   });
+  expect(() => new ChatClient({ servers: ['a:1'], tls: { ca: 'ca.pem' } })).toThrow('readFileSync');
 });
 
 // Only Linux has 127.0.0.2.
@@ -46,7 +48,7 @@ test.runIf(process.platform === 'linux')(
     expect(emitWarning).not.toHaveBeenCalled();
     await expect(
       signUp('eve', { servers: [`127.0.0.2:${other.port}`], tls, config: { timeoutMs: 1_000 } }),
-    ).rejects.toMatchObject({ code: 'CHAT_UNREACHABLE' });
+    ).rejects.toMatchObject({ code: 'TLS_REFUSED', hint: expect.stringContaining('--tls-name') });
   },
 );
 

@@ -38,6 +38,6 @@ test('a command without a certificate says so when the chat server demands one',
   const { ports } = JSON.parse(await strict.line(/"ports"/)) as { readonly ports: { readonly chat: number } };
   const server = ['--servers', `localhost:${ports.chat}`, '--dir', file('home'), '--tls-ca', file('cert.pem')];
   const refused = await runGrp('chat', 'history', 'general', '--timeout', '2s', ...server);
-  expect(refused).toMatchObject({ code: 5, documents: [{ error: { code: 'CHAT_UNREACHABLE' } }] });
+  expect(refused).toMatchObject({ code: 5, documents: [{ error: { code: 'TLS_REFUSED' } }] });
   expect(JSON.stringify(refused.documents)).toMatch(/--tls-cert/);
 }, 240_000);

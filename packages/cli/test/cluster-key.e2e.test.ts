@@ -200,6 +200,8 @@ describe('a node with a key', () => {
     await using kv = connectKv({ servers: [url], keyFile: late, timeoutMs: 2_000, logger: silentLogger });
     const client = await NodeClient.open({ url, timeoutMs: 5_000, keyFile: late });
     await expect(kv.get('a')).rejects.toThrow(/does not come from a key in keyFile/);
+    await expect(kv.watch('a').next()).rejects.toMatchObject({ code: 'TLS_REFUSED' });
+    expect(() => connectKv({ servers: [url], tls: { ca: 'ca.pem' } })).toThrow('readFileSync');
     await expect(client.get('/v1')).rejects.toThrow(/does not come from a key in/);
     writeFileSync(late, readFileSync(keyFile));
     expect(await kv.get('a')).toBeUndefined();

@@ -35,7 +35,9 @@ test.each([
 
 test.each(['\u00A0', '\u202F'])('the no-break space %j in quotes or in a comment is accepted', async (space) => {
   const name = `Plan 10.00${space}AM.png`;
-  const jobs = await read(`a: # b${space}c\n  cron: @daily\n  command: [touch, "${name}"]\n  hook: "touch '${name}'"\n`);
+  const jobs = await read(
+    `a: # b${space}c\n  cron: @daily\n  command: [touch, "${name}"]\n  hook: "touch '${name}'"\n`,
+  );
   expect(jobs).toMatchObject([{ command: ['touch', name], hook: `touch '${name}'` }]);
 });
 

@@ -21,6 +21,7 @@
 // - `callServers`, which runs that machine and makes the attempts.
 // - `CallProgress`, which tracks whether data is still flowing, to tell a slow server from a dead one. See
 //   docs/adr/0038-progress-is-not-silence.md.
+import { certificateError, type CertificateProblem } from './certificate-problems.ts';
 import { drive, type Machine, type Wake } from './driver.ts';
 import { bindContext } from './edge/context.ts';
 import { afterDoubt } from './edge/doubt.ts';
@@ -49,10 +50,12 @@ export interface Setback {
   /** The server is running but cannot reach a majority. */
   readonly noQuorum?: boolean | undefined;
   /**
-   * Retrying at this server would fail too, for example because its certificate is not trusted. Once this is true for
+   * Retrying at this server would fail too, for example because it lacks the role. Once this is true for
    * all servers, a call with a finite deadline gives up early.
    */
   readonly isLasting?: boolean | undefined;
+  /** The handshake has failed over a certificate. Once this holds for all servers, even a call without a deadline ends. */
+  readonly certificate?: CertificateProblem | undefined;
   /** The server asks for a pause of this length. */
   readonly retryAfterMs?: Millis | undefined;
 }
@@ -106,6 +109,8 @@ export type FailoverInput =
 export interface GivenUp {
   readonly reason: 'unreachable' | 'no-quorum' | 'unknown';
   readonly problem: string;
+  /** Set if no server has responded, and `problem` is that of a certificate. */
+  readonly certificate?: CertificateProblem | undefined;
 }
 
 /** An effect that the caller executes. */
@@ -139,6 +144,10 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   readonly #tried = new Set<string>();
   /** The servers that have failed with `isLasting`. */
   readonly #hopeless = new Set<string>();
+  /** The servers whose last attempt has failed over a certificate. */
+  readonly #distrusted = new Map<string, Setback>();
+  /** The servers whose last attempt was refused, and which can therefore be reached securely. */
+  readonly #refusing = new Set<string>();
   /** When to ask the next server: at the end of a pause, or when it is time to hedge. */
   #askAt: Millis | undefined;
   #isOver = false;
@@ -266,6 +275,10 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     // Give up if another attempt would be unsafe or futile.
     if (outcome === 'unknown' && !isRepeatable) return this.#giveUp('unknown');
     if (setback.isLasting === true) this.#hopeless.add(server);
+    if (setback.certificate === undefined) this.#distrusted.delete(server);
+    else this.#distrusted.set(server, setback);
+    if (outcome === 'refused') this.#refusing.add(server);
+    else this.#refusing.delete(server);
     if (this.#isHopeless()) return this.#giveUp();
 
     // Ask the named leader after a refusal, or the next server after any other failure. If there is none, back off.
@@ -278,12 +291,14 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   }
 
   /**
-   * Whether every server has failed with `isLasting`. A call without a deadline keeps trying even then, because
-   * somebody may fix the problem.
+   * Whether every server has failed over a certificate, or with `isLasting`. In the second case, a call without a
+   * deadline keeps trying, because somebody may fix the problem.
    */
   #isHopeless(): boolean {
     const { servers, deadline } = this.#options;
-    return deadline < Infinity && this.#hopeless.size > 0 && servers.all.every((server) => this.#hopeless.has(server));
+    const isHopeless = (server: string): boolean =>
+      this.#distrusted.has(server) || (deadline < Infinity && this.#hopeless.has(server));
+    return servers.all.length > 0 && servers.all.every(isHopeless);
   }
 
   /** Whether the server has an attempt in flight, or was already asked in this round. */
@@ -327,7 +342,11 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
       (silent === '' ? 'there is no server to ask' : `${silent} did not respond in time`);
     const defaultReason = isUnknown ? 'unknown' : this.#hasNoQuorum ? 'no-quorum' : 'unreachable';
     this.abandon(this.#now);
-    this.#effects.push({ type: 'give-up', reason: reason ?? defaultReason, problem });
+    // A server that is down must not hide that the others cannot be trusted.
+    const [distrusted] = this.#distrusted.values();
+    const isDistrust = distrusted !== undefined && this.#refusing.size === 0 && silent === '' && reason === undefined;
+    const cause = isDistrust ? { problem: distrusted.problem, certificate: distrusted.certificate } : { problem };
+    this.#effects.push({ type: 'give-up', reason: reason ?? defaultReason, ...cause });
   }
 }
 
@@ -367,7 +386,7 @@ const endedByOtherAttempt = 'another attempt has ended the call';
 /**
  * Sends a request to the servers of a Raft group, following the rules of `FailoverMachine`. Resolves with the first
  * result that is not a `Setback`, and aborts the remaining attempts.
- * @throws the error that an attempt throws, the signal's reason, or the error from `errorOf` if the call gives up
+ * @throws the error that an attempt throws, the signal's reason, or TLS_REFUSED or the error from `errorOf`
  */
 export function callServers<Result>(attempt: FailoverAttempt<Result>, options: FailoverCallOptions): Promise<Result> {
   const { clock, timeoutMs, signal, errorOf, servers } = options;
@@ -401,7 +420,7 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
     const fail = (cause: unknown): void => end(() => reject(isInDoubt || runningCount > 0 ? afterDoubt(cause) : cause));
     const giveUp = (givenUp: GivenUp): void => {
       progress.timedOut();
-      fail(errorOf(givenUp));
+      fail(givenUp.certificate ? certificateError(givenUp.certificate, givenUp.problem) : errorOf(givenUp));
     };
 
     // The driver performs effects outside any async context. Restore the caller's context, so that tracing shows each

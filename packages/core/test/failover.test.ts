@@ -168,6 +168,22 @@ describe('the failover policy', () => {
     }
   });
 
+  test.each([
+    [[a, b, c], Infinity, 'untrusted'],
+    [[a, b], Infinity, 'goes on'],
+    [[a], 10, 'untrusted'],
+    [[], 10, undefined],
+  ])('if certificates fail at %j with the deadline %d, the result is: %s', (distrusted, deadline, result) => {
+    const servers = new FailoverServers({ servers: given, random });
+    const machine = new FailoverMachine({ servers, random, ...timings, deadline, isRepeatable: true });
+    const failures = [a, b, c].map((server) => {
+      const certificate = distrusted.includes(server) ? 'untrusted' : undefined;
+      return { type: 'setback', server, setback: setback('unreached', { certificate }) } as const;
+    });
+    const last = machine.step([{ type: 'start' }, ...failures], 0).at(-1);
+    expect(last?.type === 'give-up' ? last.certificate : 'goes on').toBe(result);
+  });
+
   test('without a deadline, it waits also if no server accepts it now; without a server, it ends at once', () => {
     const effects = [given, []].map((list) => {
       const servers = new FailoverServers({ servers: list, random });

@@ -184,7 +184,7 @@ describe('a name in a listing', () => {
   });
 
   test('is safe to print, and can be read back', () => {
-    const unit = fc.constantFrom(...'\\\t\n\r\u200D\u202E\u{E0041}ب👩a', '\uD83D', 'u000d', 'u005c');
+    const unit = fc.constantFrom(...Array.from('\\\t\n\r\u200D\u202E\u{E0041}ب👩a'), '\uD83D', 'u000d', 'u005c');
     fc.assert(
       fc.property(fc.string({ unit }), (name) => {
         const line = escapeName(name);

@@ -230,7 +230,7 @@ describe.skipIf(!hasEtcd)('a client of etcd', () => {
     await expect(app.put('other', '')).rejects.toMatchObject({ code: 'KV_DENIED' });
     await expect(app.watch('other').next()).rejects.toMatchObject({ code: 'KV_DENIED' });
     const message = expect.stringMatching(/self.signed certificate/);
-    await expect(connect({ tls: true }).get('a')).rejects.toMatchObject({ code: 'KV_UNAVAILABLE', message });
+    await expect(connect({ tls: true }).get('a')).rejects.toMatchObject({ code: 'TLS_REFUSED', message });
     const endpoints = etcd.endpoints.map((endpoint) => endpoint.replace('127.0.0.1', '127.0.0.2'));
     await expect(connect({ endpoints }).get('a')).rejects.toThrow(/does not match certificate/);
   });

@@ -364,7 +364,13 @@ test('passwords do not cross a network in plain text', async () => {
 
 test('the URL of a page for all addresses has the one at which others reach the node', async () => {
   const options = { roles: ['swim'], bind: '127.0.0.1:0', advertise: '192.0.2.7:7946', console: '/nowhere' } as const;
-  const open = await createNode({ ...options, web: '0.0.0.0:0', webBehindProxy: true, webProxies: ['10.0.0.5'], keys: [new Uint8Array(32)] });
+  const open = await createNode({
+    ...options,
+    web: '0.0.0.0:0',
+    webBehindProxy: true,
+    webProxies: ['10.0.0.5'],
+    keys: [new Uint8Array(32)],
+  });
   expect(open.status().web).toBe(`http://192.0.2.7:${open.status().ports.web}`);
   await open.stop();
 });

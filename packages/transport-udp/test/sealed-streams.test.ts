@@ -245,7 +245,11 @@ describe('sealed streams', () => {
     const ends: string[] = [];
     const streams = sealStreams({ streams: pair, keyring: ring(keyA), clock });
     streams.dial(far, { onClose: (end) => void ends.push(end) }, { timeoutMs: 1_000, handshakeMs: 15_000 });
-    for (const [ms, expected] of [[0, []], [14_999, []], [1, ['timeout']]] as const) {
+    for (const [ms, expected] of [
+      [0, []],
+      [14_999, []],
+      [1, ['timeout']],
+    ] as const) {
       clock.advance(ms);
       await new Promise(setImmediate);
       expect(ends).toEqual(expected);

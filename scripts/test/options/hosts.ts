@@ -310,8 +310,19 @@ export const roleEffects: readonly (readonly [typeof swim, Effects<Host>])[] = A
   ],
   [
     webPage,
-    { address: servesPage, page: servesPage, files: ofWebPage('webFiles'), behindProxy: ofWebPage('webBehindProxy'),
-      proxies: (use) => shownIn('web-server/test/role.e2e.test.ts', { address: bind, page: pageFolder(use.scene), behindProxy: true, proxies: ['10.0.0.5'] })(use) },
+    {
+      address: servesPage,
+      page: servesPage,
+      files: ofWebPage('webFiles'),
+      behindProxy: ofWebPage('webBehindProxy'),
+      proxies: (use) =>
+        shownIn('web-server/test/role.e2e.test.ts', {
+          address: bind,
+          page: pageFolder(use.scene),
+          behindProxy: true,
+          proxies: ['10.0.0.5'],
+        })(use),
+    },
   ],
   [
     webConsole,

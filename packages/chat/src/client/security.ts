@@ -117,7 +117,7 @@ export class Trust {
 
     if (tls !== undefined && tls.fingerprints === undefined) return ofOwnTls(server, tls);
     if (isPlain && this.#mayBePlain(server)) return { credentials: ChannelCredentials.createInsecure() };
-    return { ...unreached(server, problem), isLasting: hasOtherCertificate };
+    return { ...unreached(server, problem), certificate: hasOtherCertificate ? 'untrusted' : undefined };
   }
 
   #mayBePlain(server: string): boolean {

@@ -5,7 +5,7 @@
 //   take effect. Its request id makes the retry safe.
 // - `unknown`: the server may have executed it.
 import { GrpError, type ErrorKind } from '@grp/core';
-import { otherStoreProblem, type Setback } from '@grp/core/internal';
+import { certificateProblem, otherStoreProblem, type Setback } from '@grp/core/internal';
 import { status, type ServiceError } from '@grpc/grpc-js';
 import { knownError, specialHint } from '../errors.ts';
 import { trailers } from '../server/status.ts';
@@ -21,9 +21,10 @@ export function setbackOrError(error: ServiceError, server: string): Setback | G
   const problem = `${server}: ${error.details.replaceAll(/\s+/g, ' ').trim()}`;
   const retryAfterMs = trailerOf(error, trailers.retryAfterMs);
   if (code === undefined && isLostConnection(error)) {
-    // A certificate problem is "lasting": retrying at this server would fail too. Errors of OpenSSL and Node.js about
-    // certificates always contain one of these words.
-    const isLasting = /certificate|altnames|SSL routines/i.test(problem);
+    const certificate = certificateProblem(problem);
+    if (certificate !== undefined) return { type: 'setback', outcome: 'unreached', problem, certificate };
+    // Any other failure of OpenSSL, such as a server without TLS, would recur too.
+    const isLasting = problem.includes('SSL routines');
     return { type: 'setback', outcome: 'unknown', problem, isLasting };
   }
   if (code === 'CHAT_OTHER_STORE') return { type: 'setback', outcome: 'unreached', problem: otherStoreProblem(server) };

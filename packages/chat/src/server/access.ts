@@ -112,7 +112,8 @@ export function refusalOf(view: ChatView, intent: Intent): GrpError | undefined 
   // the client meant a particular incarnation, or if the deleted room may have been private. A message creates no room
   // but `general`, because the sender may have mistyped the name of a private one.
   const isGone = incarnation === undefined ? mayHaveBeenPrivate(view, name) : incarnation !== incarnationOf(view, name);
-  const isUnknown = intent.case === 'send' && name !== 'general' && view.room(name) === undefined && parseRoom(name) !== undefined;
+  const isUnknown =
+    intent.case === 'send' && name !== 'general' && view.room(name) === undefined && parseRoom(name) !== undefined;
   if (!isGone && !isUnknown) return undefined;
   if (account === undefined) return chatError('CHAT_NOT_LOGGED_IN');
   return new GrpError(isGone ? specialErrors.roomDeleted : specialErrors.roomMissing);

@@ -5,7 +5,7 @@
 // `acceptsTls` whether it has a certificate that we trust, and `probeRefusal` why a TLS connection to it fails.
 import { readFile } from 'node:fs/promises';
 import { GrpError, type HostPort } from '@grp/core';
-import { systemErrorCode } from '@grp/core/internal';
+import { certificateProblem, systemErrorCode, type CertificateProblem } from '@grp/core/internal';
 import { parseCertificates, chainFor, parsePrivateKey } from '@grp/host/api';
 import { cliError, unreadable } from '../frame/errors.ts';
 import { readSecret } from '../frame/input.ts';
@@ -72,30 +72,22 @@ export const noTls: TlsProblem = {
   hint: 'Leave out --tls-ca and the other flags for TLS, and use http:// instead of https://.',
 };
 
-/** The known problems, each with a pattern for the code or message of an error from OpenSSL, Node.js or gRPC. */
-const problems: readonly (readonly [RegExp, TlsProblem])[] = [
-  [
-    /self[- ]signed certificate|SELF_SIGNED|unable to (?:verify|get)|UNABLE_TO_(?:VERIFY|GET)/i,
-    { reason: 'its certificate is not trusted', hint: trustHint, isUnknownServer: true },
-  ],
-  [
-    /certificate has expired|CERT_HAS_EXPIRED|not yet valid|CERT_NOT_YET_VALID/i,
-    { reason: 'its certificate is not valid now', hint: 'Renew the certificate, or correct the clock of this host.' },
-  ],
-  [
-    /altnames|ERR_TLS_CERT_ALTNAME_INVALID/i,
-    {
-      reason: 'its certificate is for other names',
-      hint: 'Use a name or an address that is in the certificate, or add this one to the node with --tls-name.',
-      isUnknownServer: true,
-    },
-  ],
-  [
-    /certificate[ _]required|alert (?:handshake failure|bad certificate|unknown ca|number 42|number 48|number 116)/i,
-    { reason: 'it wants a certificate that it trusts from its clients', hint: 'Set --tls-cert FILE --tls-key FILE.' },
-  ],
-  [/wrong[ _]version[ _]number|packet length too long|PACKET_LENGTH_TOO_LONG/i, noTls],
-];
+const certificateProblems: Readonly<Record<CertificateProblem, TlsProblem>> = {
+  untrusted: { reason: 'its certificate is not trusted', hint: trustHint, isUnknownServer: true },
+  expired: {
+    reason: 'its certificate is not valid now',
+    hint: 'Renew the certificate, or correct the clock of this host.',
+  },
+  'other-name': {
+    reason: 'its certificate is for other names',
+    hint: 'Use a name or an address that is in the certificate, or add this one to the node with --tls-name.',
+    isUnknownServer: true,
+  },
+  'client-refused': {
+    reason: 'it wants a certificate that it trusts from its clients',
+    hint: 'Set --tls-cert FILE --tls-key FILE.',
+  },
+};
 
 /** The server requires TLS, but the request did not use it. */
 export const tlsNeeded: TlsProblem = {
@@ -105,7 +97,9 @@ export const tlsNeeded: TlsProblem = {
 
 /** Returns the known TLS problem that an error's code or message describes, if there is one. */
 export function tlsProblem(text: string): TlsProblem | undefined {
-  return problems.find(([pattern]) => pattern.test(text))?.[1];
+  const problem = certificateProblem(text);
+  if (problem !== undefined) return certificateProblems[problem];
+  return /wrong[ _]version[ _]number|packet[ _]length[ _]too[ _]long/i.test(text) ? noTls : undefined;
 }
 
 /** Like `tlsProblem`, for the error of a socket or for a GrpError that wraps one. */

@@ -163,9 +163,7 @@ export class FlagResolver {
     const variable = process.env[envName(flag)];
     if (variable) return expandPath(variable, envName(flag));
     const value = this.#config?.table[flag];
-    return typeof value === 'string'
-      ? expandPath(value, `${flag} in the config file`)
-      : undefined;
+    return typeof value === 'string' ? expandPath(value, `${flag} in the config file`) : undefined;
   }
 
   /** Returns the names of the flags of all commands, and of the custom roles that are loaded. */

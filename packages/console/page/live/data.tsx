@@ -187,7 +187,11 @@ function Files({ files, isLocal, store }: FilesProps): JSX.Element {
   const detailsOf = (name: string): JSX.Element => (
     <>
       {!isLocal && <Replicas name={name} store={store} />}
-      <Pager noun={`versions of ${escapeName(name)}`} isLocal={isLocal} read={(page) => readVersions(store.ask, name, page)}>
+      <Pager
+        noun={`versions of ${escapeName(name)}`}
+        isLocal={isLocal}
+        read={(page) => readVersions(store.ask, name, page)}
+      >
         {(versions) => (
           <table class="cards">
             <Columns names={versionColumns} />

@@ -224,7 +224,9 @@ export class ClientPorts implements Clients {
   /** Returns the current certificates of a port, or undefined if it has no TLS. */
   #tlsFor(how: ListenerOptions): PortTls | undefined {
     const derived = this.#derivedFor(how)?.all() ?? [];
-    return this.#tls === undefined && derived.length === 0 ? undefined : new PortTls(this.#tls, derived, this.clientCa, how);
+    return this.#tls === undefined && derived.length === 0
+      ? undefined
+      : new PortTls(this.#tls, derived, this.clientCa, how);
   }
 
   #renewPorts(): void {

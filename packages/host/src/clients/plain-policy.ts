@@ -24,7 +24,10 @@ interface PlainPolicy {
 }
 
 /** Returns the policy of one port. It holds while the node runs, because a reload only replaces existing secrets. */
-export function plainPolicy({ keyring, tls, clientCa, isInsecure }: ResolvedOptions, how: ListenerOptions): PlainPolicy {
+export function plainPolicy(
+  { keyring, tls, clientCa, isInsecure }: ResolvedOptions,
+  how: ListenerOptions,
+): PlainPolicy {
   // A port behind a proxy gets no certificate from the key.
   const usesKey = keyring !== undefined && how.isBehindProxy !== true;
   if (!usesKey) return { requests: tls === undefined ? 'anywhere' : 'nowhere', probes: 'nowhere' };

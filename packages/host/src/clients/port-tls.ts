@@ -26,7 +26,12 @@ export class PortTls {
   readonly #contexts = new Map<Derived | undefined, SecureContext>();
 
   /** Needs `own` or at least one entry in `derived`. */
-  constructor(own: TlsFiles | undefined, derived: readonly Derived[], clientCa: Buffer | undefined, { asksCertificate = true } = {}) {
+  constructor(
+    own: TlsFiles | undefined,
+    derived: readonly Derived[],
+    clientCa: Buffer | undefined,
+    { asksCertificate = true } = {},
+  ) {
     this.#derived = derived;
     this.clientCa = asksCertificate ? clientCa : undefined;
     this.seeksKeyHolders = asksCertificate && derived.length > 0;

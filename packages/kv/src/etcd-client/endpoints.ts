@@ -536,7 +536,7 @@ function createClientFactory(
   const pem = (name: string, content: string | Uint8Array | undefined): Buffer | null => {
     const bytes = content === undefined ? null : Buffer.from(content);
     if (bytes?.includes('-----BEGIN') === false) {
-      throw invalidOption('tls', `${name} must be the content of a PEM file`);
+      throw invalidOption('tls', `${name} must be the content of a PEM file, as in readFileSync('${name}.pem')`);
     }
     return bytes;
   };

@@ -1,7 +1,7 @@
 // Decodes etcd's responses, and translates its errors into those of this package. Many of etcd's errors share a gRPC
 // status code, so they have to be recognized by their text.
 import { GrpError } from '@grp/core';
-import { type Setback, decodeShape, message, nested } from '@grp/core/internal';
+import { certificateProblem, type Setback, decodeShape, message, nested } from '@grp/core/internal';
 import type { Shape } from '@grp/core/wire';
 import { status, type ClientDuplexStream, type ServiceError } from '@grpc/grpc-js';
 import { kvError, type KvErrorCode } from '../errors.ts';
@@ -82,10 +82,11 @@ export function classifyFailure(server: string, cause: unknown, isSent: boolean)
   }
   const isRefusal = code === status.INVALID_ARGUMENT || codes.some(([known]) => known.test(details));
   if (isRefusal) throw refusalOf(details);
+  const certificate = certificateProblem(details);
   return {
     type: 'setback',
-    outcome: isSent ? 'unknown' : 'unreached',
+    outcome: isSent && certificate === undefined ? 'unknown' : 'unreached',
     problem,
-    isLasting: /certificate/i.test(details),
+    certificate,
   };
 }

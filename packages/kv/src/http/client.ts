@@ -34,6 +34,8 @@ import {
 import {
   callServers,
   causeText,
+  certificateProblem,
+  type CertificateProblem,
   failoverDefaults,
   FailoverServers,
   type Setback,
@@ -658,6 +660,10 @@ export class KvHttpClient implements KvBackend {
  */
 function classifyFailure(server: string, cause: unknown): Setback {
   if (!(cause instanceof GrpError)) {
+    const certificate = certificateProblemIn(cause);
+    if (certificate !== undefined) {
+      return { type: 'setback', outcome: 'unreached', problem: `${causeText(cause)} (${server})`, certificate };
+    }
     return { type: 'setback', outcome: 'unknown', problem: `${server} cannot be reached (${causeText(cause)})` };
   }
   if (cause.code === 'KV_OTHER_STORE') {
@@ -678,4 +684,9 @@ function classifyFailure(server: string, cause: unknown): Setback {
     isLasting,
     mayBeDone: !mayRetry(cause, { canFailOver: true }),
   };
+}
+
+/** Looks through the causes of an error too, because a transport may have wrapped the error of the socket. */
+function certificateProblemIn(error: unknown): CertificateProblem | undefined {
+  return error instanceof Error ? (certificateProblem(error.message) ?? certificateProblemIn(error.cause)) : undefined;
 }

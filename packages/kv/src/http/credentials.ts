@@ -2,7 +2,7 @@
 // file, or not at all.
 import type { SecureContextOptions } from 'node:tls';
 import type { GrpError } from '@grp/core';
-import { causeText, problemOf, requireEncryption } from '@grp/core/internal';
+import { caCheck, causeText, problemOf, requireEncryption } from '@grp/core/internal';
 import { TokenFile } from '@grp/core/internal/text';
 import { kvError } from '../errors.ts';
 import { KeyFile } from './key-file.ts';
@@ -36,6 +36,8 @@ export class Credentials {
     // A token that was read from a file often ends with a line break.
     this.#fixedToken = options.token?.toString().trimEnd();
     this.#tls = options.tls ?? false;
+    const ca = typeof this.#tls === 'object' ? this.#tls.ca : undefined;
+    if (ca !== undefined && !caCheck.holds(ca)) throw invalidOption('tls', `its ca must be ${caCheck.wanted}`);
     this.#insecure = options.insecure;
   }
 

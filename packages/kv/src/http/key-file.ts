@@ -4,11 +4,8 @@
 // During a rotation, the file has several keys, and a node may have only some of them. So when a node's certificate is
 // not trusted, the file is read again and each key is tried.
 import type { KeyHolderTls } from '@grp/certificates';
-import { systemErrorCode } from '@grp/core/internal';
+import { causeText, certificateProblem } from '@grp/core/internal';
 import { kvError } from '../errors.ts';
-
-/** The codes with which a handshake fails if the server's certificate is from another authority. */
-const untrusted = /SELF_SIGNED|^UNABLE_TO_(?:VERIFY|GET)/;
 
 export class KeyFile {
   readonly #file: string;
@@ -26,16 +23,18 @@ export class KeyFile {
   /** Calls `send` with the TLS options of a key that `server` has. A request is not sent if its handshake fails. */
   async use<Response>(server: string, send: (tls: KeyHolderTls) => Promise<Response>): Promise<Response> {
     const accepted = this.#accepted.get(server);
+    let refusal: unknown;
     for await (const holder of this.#candidates(accepted)) {
       try {
         const response = await send(holder);
         this.#accepted.set(server, holder);
         return response;
       } catch (cause) {
-        if (!untrusted.test(systemErrorCode(cause) ?? '')) throw cause;
+        if (certificateProblem(causeText(cause)) !== 'untrusted') throw cause;
+        refusal = cause;
       }
     }
-    throw new Error('its certificate does not come from a key in keyFile');
+    throw new Error('its certificate does not come from a key in keyFile', { cause: refusal });
   }
 
   async *#candidates(accepted: KeyHolderTls | undefined): AsyncGenerator<KeyHolderTls> {

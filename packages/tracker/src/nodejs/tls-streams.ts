@@ -36,6 +36,7 @@ import {
   secret,
   warn,
   type OptionChecks,
+  caCheck,
 } from '@grp/core/internal';
 import {
   acceptedBy,
@@ -129,7 +130,7 @@ export const tlsServerCheck: Check = secret(
 
 const clientOptionsCheck = is.options(
   {
-    ca: pem,
+    ca: caCheck,
     fingerprints: is.listOf(fingerprintCheck),
     servername: secret(is.string),
     fingerprint256: secret(is.string),

@@ -117,9 +117,13 @@ function exportReportText(dir: string, prefix: string, { files, bytes, missing, 
   const completeText = isUnmatched ? `No name in the store starts with ${escapeName(prefix)}.` : 'Nothing is missing.';
   return [
     `${dir}: ${plural(files, 'file')}, ${bytesText(bytes)}.`,
-    ...renamed.map(({ name, path }) => `${escapeName(name)} is taken, or not a valid path here: written as ${escapeName(path)}`),
+    ...renamed.map(
+      ({ name, path }) => `${escapeName(name)} is taken, or not a valid path here: written as ${escapeName(path)}`,
+    ),
     missing.length === 0 ? completeText : `MISSING: ${missing.length} files.`,
-    ...missing.map(({ name, version, problem }) => `  ${escapeName(name)} (version ${version}): ${sanitizeText(problem)}`),
+    ...missing.map(
+      ({ name, version, problem }) => `  ${escapeName(name)} (version ${version}): ${sanitizeText(problem)}`,
+    ),
   ].join('\n');
 }
 

@@ -34,7 +34,7 @@ function storeStatus(client: NodeClient): Promise<StatusDocument> {
 /** The base class of the commands that use the store. */
 export abstract class KvCommand extends GrpCommand {
   /**
-   * Opens a client of the store, runs `work` with it, and closes it. If `work` fails with KV_UNAVAILABLE, probes the
+   * Opens a client of the store, runs `work` with it, and closes it. If `work` reaches no store, probes the
    * servers in order to give the error a more specific message and hint.
    */
   async withKv<Value>(flags: GlobalFlags, work: (kv: Kv) => Promise<Value>): Promise<Value> {
@@ -50,7 +50,7 @@ export abstract class KvCommand extends GrpCommand {
     try {
       return await work(kv);
     } catch (cause) {
-      if (!(cause instanceof GrpError) || cause.code !== 'KV_UNAVAILABLE') throw cause;
+      if (!(cause instanceof GrpError) || !['KV_UNAVAILABLE', 'TLS_REFUSED'].includes(cause.code)) throw cause;
       const probes = urls.map((url) => NodeClient.using(this.access(flags), url, responseTimeoutMs));
       const explanation = await explainFailure(probes, flags, transport.mayHaveSent());
       throw explanation === undefined ? cause : reworded(cause, explanation);
@@ -85,7 +85,7 @@ export abstract class KvCommand extends GrpCommand {
 
 /**
  * Finds out why the store is unavailable, by asking every server for its status. The store's client reports
- * KV_UNAVAILABLE whatever the cause, be it a missing majority, a stopped node or a TLS problem.
+ * KV_UNAVAILABLE whatever the cause, be it a missing majority or a stopped node.
  *
  * Returns an error that describes the cause, or undefined if some server responds and none reports being unready.
  * @param mayHaveSent whether the failed command ever had a connection, so that its request may have reached a server

@@ -106,7 +106,8 @@ export const kvCommands = {
         throw kvError('KV_KEY_NOT_FOUND', { context: { key }, hint: 'See all keys with: grp kv ls' });
       }
       if (first === undefined) this.say('There are no such keys.');
-      for (const { key, value, bytes } of entries) this.print(prefix ? `${escapeName(key)} ${entryText(value)}` : bytes);
+      for (const { key, value, bytes } of entries)
+        this.print(prefix ? `${escapeName(key)} ${entryText(value)}` : bytes);
       return document('grp.kv.get/1', { entries: entries.map(entryFields) });
     },
   }),
@@ -130,7 +131,8 @@ export const kvCommands = {
   }),
   'kv:ls': command(KvCommand, {
     summary: 'List the keys of the store',
-    description: 'Prints one key per line, in order. Invisible characters are escaped, as in \\u000d. To see the values as well, use "grp kv get PREFIX --prefix".',
+    description:
+      'Prints one key per line, in order. Invisible characters are escaped, as in \\u000d. To see the values as well, use "grp kv get PREFIX --prefix".',
     examples: { 'All keys': 'grp kv ls', 'Only the keys with a prefix': 'grp kv ls host/' },
     args: { prefix: optionalArgument('list only the keys that begin with this text') },
     flags: { ...readFlags },

@@ -140,7 +140,8 @@ async function scrape(rig: Rig, count: number): Promise<void> {
 async function rooms(rig: Rig, count: number): Promise<void> {
   const cluster = await rig.fresh({ role: 'chat', size: 1, isQuiet: true });
   const chat = await connectChatClient(rig, cluster);
-  const grow = (range: readonly [number, number]) => forEach(range, 64, (index) => chat.join(`room-${index}`).then(() => chat.send(`room-${index}`, 'first')));
+  const grow = (range: readonly [number, number]) =>
+    forEach(range, 64, (index) => chat.join(`room-${index}`).then(() => chat.send(`room-${index}`, 'first')));
   const operate = async (): Promise<void> => {
     await chat.send('room-0', 'hello');
     assert.equal((await chat.history('room-1')).length, 1);
