@@ -53,6 +53,7 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
     damage: { what: 'each file corrupted or lost', judges: stores, minutes: 10 },
     'dfs-kills': { what: 'file servers killed, emptied and corrupted', judges: ['dfs', 'dfs-server'], minutes: 5 },
     jobs: { what: 'no run of a job is missed or repeated', judges: ['jobs', 'kv'], minutes: 20 },
+    throttled: { what: 'a cluster that is short of CPU, beside etcd', judges: ['raft', 'host', 'kv'], minutes: 14 },
     outages: { what: 'the console agrees with the clients', judges: ['console-server'], minutes: 10, readsPages: true },
   },
   'Operations and releases': {

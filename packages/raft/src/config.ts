@@ -21,7 +21,7 @@ const settings = defineConfig(
      * Added to the election timeout while the follower's connection to the leader is open, because the leader is then
      * probably just busy.
      */
-    leaderPatienceMs: setting(220, 'ms', [0, 600_000]),
+    leaderPatienceMs: setting(700, 'ms', [0, 600_000]),
     /**
      * Added to a follower's election timeout for each server that ranks above it as the next leader, so that usually
      * only one follower starts an election.
@@ -38,7 +38,7 @@ const settings = defineConfig(
      */
     commitNewsMs: setting(2, 'ms', [0, 1_000]),
     /** A leader steps down if it has not heard from a majority for this long (Ongaro 2014, §6.2). */
-    quorumTimeoutMs: setting(400, 'ms', [5, 600_000]),
+    quorumTimeoutMs: setting(900, 'ms', [5, 600_000]),
     /**
      * The largest expected difference between the speeds of the servers' clocks, as a fraction. The leader's lease is
      * shortened by this fraction.

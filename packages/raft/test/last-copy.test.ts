@@ -155,7 +155,7 @@ describe('a group heals', () => {
 
 test('under random corruption of any servers, a group heals or rightly stops', async () => {
   const outcomes = new Set<string>();
-  for (let seed = 1; seed <= (isLong ? 24 : 6); seed++) outcomes.add(await corruptionRun(seed));
+  for (let seed = 1; seed <= (isLong ? 24 : 7); seed++) outcomes.add(await corruptionRun(seed));
   expect([...outcomes]).toEqual(expect.arrayContaining(['healed', 'lost']));
 });
 

@@ -139,7 +139,7 @@ test('a server that may have lost its vote does not renew the lease by its respo
   script.elect('n3');
   script.live(100);
   script.crash('n1');
-  script.live(600); // a follower that is silent for long does not hold the log back
+  script.live(1_100); // a follower that is silent for long does not hold the log back
   for (let count = 0; count < 6; count++) script.propose('n3');
   script.live(100);
   script.crash('n2');
@@ -216,7 +216,7 @@ test('reads on a follower succeed if the responses of its leader take longer tha
   const { term } = script.status('n3');
   const slowRead = (): number => {
     const ticket = script.ask('n1', (number) => ({ type: 'read', ticket: number, mode: 'read-index' }));
-    script.live(700, ({ message }) => message.type === 'read-index-request');
+    script.live(1_500, ({ message }) => message.type === 'read-index-request');
     script.receive('n1', 'n3', { type: 'read-index-response', term, ticket, index: 1 });
     return script.take('n1', 'read-ready').length;
   };

@@ -91,7 +91,7 @@ test.each([50, 100, 200, 400])(
     await world.run(5_000);
     const leader = names.find((name) => world.node(name).status().role === 'leader') ?? '';
     world.crash(leader);
-    expect(await write(world, leader)).toBeLessThan(2_000 + 20 * slowMs);
+    expect(await write(world, leader)).toBeLessThan(3_500 + 20 * slowMs);
   },
 );
 

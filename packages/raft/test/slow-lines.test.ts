@@ -73,7 +73,7 @@ describe('at 1 Mbit/s', () => {
 
   test.each([
     ['crashes', 400],
-    ['trickles', 3_000],
+    ['trickles', 3_500],
     ['freezes', 4_500], // its kernel still sends for 2 s
   ])('a leader that %s in a long message is replaced within %i ms', async (fault, withinMs) => {
     const { world, server, term } = await slowGroup();
@@ -216,7 +216,7 @@ describe('progress', () => {
   test('makes a follower refuse the pre-vote of one whose message has stalled, and brings that one back', () => {
     const script = led();
     const isOfLeader = ({ from }: Flying): boolean => from === 'c';
-    for (let count = 0; count < 5; count++) {
+    for (let count = 0; count < 8; count++) {
       script.input('a', { type: 'receiving', from: 'c' });
       script.live(150, isOfLeader);
     }

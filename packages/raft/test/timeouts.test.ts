@@ -34,8 +34,8 @@ test('a leader that dies closes its connections, and is doubted as soon as votes
 test('a leader that is silent while its connections stand is given time, and no more than that', () => {
   const script = connected();
   const ms = msUntilDoubt(script, () => true);
-  expect(ms).toBeGreaterThan(330);
-  expect(ms).toBeLessThan(450);
+  expect(ms).toBeGreaterThan(810);
+  expect(ms).toBeLessThan(930);
 });
 
 /** The heartbeats to n1 in the next 1.2 s. The leader must keep its lease meanwhile. */
@@ -96,13 +96,13 @@ test('a follower that stood still reads what waited for it before it doubts, and
     late.now += 45;
     late.input('n2', { type: 'wake' });
   }
-  expect(steps * 45).toBeLessThan(1_200);
+  expect(steps * 45).toBeLessThan(1_700);
 });
 
 test('a leader that stood still listens before it gives up, and gives up when nobody responds then', () => {
   const script = connected();
   script.lose();
-  script.now += 450; // longer than it may be without a quorum
+  script.now += 950; // longer than it may be without a quorum
   script.input('n3', { type: 'wake' });
   expect(script.status('n3').role).toBe('leader');
   const from = script.now;

@@ -91,7 +91,7 @@ test.each([
   const obstacle = async () => (await operator.judgementOf(name))?.obstacleTo(name);
   expect(await obstacle()).toMatchObject({ isUnknown: true });
   operator.world.network.heal();
-  await operator.world.run(3_000);
+  await operator.world.run(3_500);
   expect(operator.configuration?.learners).toHaveLength(expected.learnerCount);
   expect([operator.platform.host(name).status()?.leader, await obstacle()]).toEqual([expected.leader, undefined]);
 });

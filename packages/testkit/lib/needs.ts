@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 
 /** The Debian package that provides each command. */
-const packages = { gcc: 'gcc', ip: 'iproute2', nft: 'nftables', unshare: 'util-linux' } as const;
+const packages = { etcd: 'etcd-server', gcc: 'gcc', ip: 'iproute2', nft: 'nftables', unshare: 'util-linux' } as const;
 
 interface Needs {
   readonly root?: boolean;

@@ -20,7 +20,7 @@ import type { RaftEvent } from '@grp/sim/checkers';
 import { nodeNames, Run, type RunOptions, type RunReport } from '../engine/run.ts';
 import { leaseExcludesOthers, type LeaseEvent } from '../raft/lease-checker.ts';
 import { RaftGroup } from '../raft/server.ts';
-import { smallLimits } from '../raft/run.ts';
+import { briskTimings, smallLimits } from '../raft/run.ts';
 import { BlobDisk } from './blob-disk.ts';
 import { dfsPort, sizeOf, type DfsMessage, type LogFaults, type Store, type StoreSettings } from './calls.ts';
 import {
@@ -71,6 +71,7 @@ const noFaults: LogFaults = { errors: 0, silence: 0 };
  * metadata still fits into a few messages.
  */
 const logConfig = raftConfig.resolve({
+  ...briskTimings,
   ...smallLimits,
   appendBytesMax: 4_000,
   inflightBytesMax: 16_000,

@@ -73,6 +73,9 @@ export interface RaftRunOptions extends RunOptions {
 /** The result of a `RaftRun`. */
 export type RaftRunReport = RunReport;
 
+/** Simulated servers are never short of CPU, so they need less patience than real ones, and a run shows more elections. */
+export const briskTimings: Partial<RaftConfig> = { leaderPatienceMs: 220, quorumTimeoutMs: 400 };
+
 /**
  * Raft settings with tiny limits, so that even a short run often takes snapshots, sends them in several chunks, reads
  * its log from disk, and fills the window of messages in flight.
@@ -116,7 +119,7 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     super();
     this.#options = options;
     const { seed, nodeCount, voterCount = nodeCount, preset = 'lan', network, trace, wire } = options;
-    this.config = raftConfig.resolve({ ...raftPresets[preset], ...options.config });
+    this.config = raftConfig.resolve({ ...briskTimings, ...raftPresets[preset], ...options.config });
     const names = nodeNames(nodeCount);
     this.world = createWorld<RaftServer>({ seed, network, trace, start: (host) => this.#start(host) });
     this.#group = new RaftGroup({

@@ -72,7 +72,11 @@ async function startCluster({ dir, count, signal, narrator }: StoryOptions) {
     count,
     basePort: 0, // use any free ports
     // The first node holds its receipts for three times `meetMs`, which must be over before the first act sends.
-    template: { roles: [...roles], roleOptions: { gms: { member: { meetMs: 100 } } } },
+    template: {
+      roles: [...roles],
+      roleOptions: { gms: { member: { meetMs: 100 } } },
+      raft: { leaderPatienceMs: 220, quorumTimeoutMs: 400 }, // so that nobody waits long for an election
+    },
     logFormat: 'pretty',
     timeoutMs: upTimeoutMs,
     signal,
