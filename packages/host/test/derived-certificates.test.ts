@@ -4,13 +4,11 @@ import { nodeAead } from '@grp/transport-udp';
 import { expect, test, vi } from 'vitest';
 import { DerivedCertificates } from '../src/clients/derived-certificates.ts';
 
-const addresses = vi.hoisted(() => ['10.0.0.5']);
-vi.mock('@grp/transport-udp/internal', () => ({ interfaceAddresses: () => addresses }));
-
 test('a certificate follows the addresses of the machine, and is issued again only for a new one', async () => {
   const keyring = new Keyring({ keys: [new Uint8Array(32)], aead: nodeAead, random: systemRandom() });
   const onChange = vi.fn<() => void>();
-  const derived = new DerivedCertificates(keyring, [], onChange);
+  const addresses = ['10.0.0.5'];
+  const derived = new DerivedCertificates(keyring, [], onChange, () => addresses);
   await derived.load();
   const covers = (address: string) => new X509Certificate(derived.all()[0]?.server.cert ?? '').checkIP(address);
 

@@ -19,11 +19,15 @@ export function isCertifiable(host: string): boolean {
   return host.length <= 253 && /^(?:\*\.)?[\w-]{1,63}(?:\.[\w-]{1,63})*$/.test(host);
 }
 
+const loopbackHosts = ['localhost', '127.0.0.1', '::1'];
+
 /** Keeps one `Derived` for each key in a keyring. */
 export class DerivedCertificates {
   readonly #keyring: Keyring;
   readonly #hosts: Set<string>;
   readonly #onChange: () => void;
+  /** Returns the current addresses of this machine. */
+  readonly #addresses: () => readonly string[];
   /** Undefined until `load` has finished. */
   #derive: ((key: Uint8Array) => Authority) | undefined;
   /** By the key in hex, in the order of the keyring. */
@@ -34,7 +38,8 @@ export class DerivedCertificates {
   readonly stop: Cancel;
 
   /** @param hosts the names and addresses to certify, in addition to those of this machine */
-  constructor(keyring: Keyring, hosts: readonly string[], onChange: () => void) {
+  constructor(keyring: Keyring, hosts: readonly string[], onChange: () => void, addresses = interfaceAddresses) {
+    this.#addresses = addresses;
     this.#keyring = keyring;
     this.#hosts = new Set(hosts);
     this.#onChange = onChange;
@@ -64,14 +69,14 @@ export class DerivedCertificates {
   /** Call this with the address at which a client has arrived. The machine may have gained it since the last issue. */
   reachedAt(address: string): void {
     if (this.#certified.includes(address) || isLoopback(address)) return;
-    if (interfaceAddresses().includes(address)) this.#update(new Map());
+    if (this.#addresses().includes(address)) this.#update(new Map());
   }
 
   /** Derives an entry for each installed key that has none in `kept`. */
   #update(kept: ReadonlyMap<string, Derived>): void {
     const derive = this.#derive;
     if (derive === undefined) return;
-    if (kept.size === 0) this.#certified = [...machineHosts(), ...this.#hosts].filter(isCertifiable);
+    if (kept.size === 0) this.#certified = [...loopbackHosts, hostname(), ...this.#addresses(), ...this.#hosts].filter(isCertifiable);
     const issue = (authority: Authority): Derived => ({ authority, server: authority.issueServer(this.#certified) });
     const entries = this.#keyring
       .keys()
@@ -79,8 +84,4 @@ export class DerivedCertificates {
     this.#byKey = new Map(entries);
     this.#onChange();
   }
-}
-
-function machineHosts(): readonly string[] {
-  return ['localhost', '127.0.0.1', '::1', hostname(), ...interfaceAddresses()];
 }
