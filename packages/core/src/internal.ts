@@ -40,6 +40,7 @@ export { PendingMap } from './edge/pending-map.ts';
 export { isInsecure, requireEncryption, requireProtection } from './edge/protection.ts';
 export { AdmittedBody, type BodyRefusal } from './edge/admitted-body.ts';
 export { RequestAllowance, smallRequestBytes } from './edge/request-allowance.ts';
+export { ResponseRoom, smallResponseBytes } from './edge/response-room.ts';
 export { mayRetry, retryUntil, sharedTraits } from './edge/retry.ts';
 export { lookupUsualMs, resolveEarly, type EarlySeeds } from './edge/seeds.ts';
 export type { MemorySize } from './edge/sized-state.ts';

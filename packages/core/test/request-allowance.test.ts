@@ -1,7 +1,9 @@
+import { EventEmitter } from 'node:events';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { AdmittedBody } from '../src/edge/admitted-body.ts';
 import { RequestAllowance } from '../src/edge/request-allowance.ts';
+import { ResponseRoom, smallResponseBytes } from '../src/edge/response-room.ts';
 
 test('requests get room in the order in which they came', async () => {
   const [allowance, clock] = [new RequestAllowance(100), new ManualClock()];
@@ -45,4 +47,29 @@ test('a body whose client has left during the wait keeps no room', async () => {
   allowance.free(100);
   await expect(reading).rejects.toThrow('busy');
   expect(allowance.usedBytes).toBe(0);
+});
+
+function response() {
+  const raw = Object.assign(new EventEmitter(), { closed: false, setTimeout() {}, destroy: () => raw.emit('close') });
+  return raw;
+}
+
+test('a large response is built when the one before it has been read, and a small one does not wait', async () => {
+  const [allowance, clock] = [new RequestAllowance(4_000_000), new ManualClock()];
+  const built: number[] = [];
+  const respond = (bytes: number) => {
+    const raw = response();
+    const build = (mustFit: (bytes: number) => void) => (mustFit(bytes), built.push(bytes));
+    return { raw, done: new ResponseRoom(allowance, raw).build(build, clock, () => new Error('busy')) };
+  };
+  const [first, , third] = [respond(9_000_000), respond(2_500_000), respond(2_400_000), respond(smallResponseBytes)];
+  await settle();
+  expect(built).toEqual([9_000_000, smallResponseBytes]);
+
+  first.raw.destroy();
+  await settle();
+  expect([built.at(-1), allowance.usedBytes]).toEqual([2_500_000, 2_500_000]);
+  const outcome = third.done.catch(String);
+  await clock.advance(5_000);
+  expect(await outcome).toBe('Error: busy');
 });

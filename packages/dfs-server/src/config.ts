@@ -4,7 +4,7 @@ import { defineConfig, setting, type ConfigOf } from '@grp/core';
 export const dfsServerConfig = defineConfig({
   /**
    * The most uploads and downloads that this node's HTTP API handles concurrently. Each can use several megabytes of
-   * memory.
+   * memory, so a node with little memory lowers the default.
    */
   transfersMax: setting(64, 'count', [1, 4_096]),
   /**

@@ -61,9 +61,9 @@ import {
   type FileServer,
 } from '@grp/dfs/node';
 import type { RoleStop, Unready } from '@grp/host';
-import { encrypted, listenError, type Endpoints, type InternalRoleContext } from '@grp/host/internal';
+import { encrypted, listenError, scaledToMemory, type Endpoints, type InternalRoleContext } from '@grp/host/internal';
 import { AgreedLimits, LeaderPort, lineageOfFork, replicatedLog, type HostedGroup } from '@grp/host/internal/raft';
-import { Access, S3Server } from '@grp/s3';
+import { Access, s3Config, S3Server } from '@grp/s3';
 import type { Swim } from '@grp/swim';
 import type { Network } from '@grp/transport-udp';
 import type { DfsSource } from './asked.ts';
@@ -223,10 +223,11 @@ export class DfsPart {
     // Do not ask S3 clients for a TLS certificate. They authenticate by signing requests, and most cannot send one.
     const names = domains?.flatMap((domain) => [domain, `*.${domain}`]);
     const listener = context.clients.listener('s3', { asksCertificate: false, names });
+    const requestsMax = own.s3Server?.requestsMax ?? scaledToMemory(s3Config.defaults.requestsMax);
     this.s3 =
       own.s3 === undefined
         ? undefined
-        : new S3Server({ store: objects, clock, logger, onError, domains, listener, config: own.s3Server });
+        : new S3Server({ store: objects, clock, logger, onError, domains, listener, config: { ...own.s3Server, requestsMax } });
     // Share the S3 server's `Access`, so that the server immediately sees changes made through this node's routes.
     this.access = this.s3?.access ?? new Access(objects, clock);
     this.#local = { client: this.#openLocalClient(), group: this.group };

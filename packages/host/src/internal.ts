@@ -52,7 +52,7 @@ export { checkSettings, checksOf, optionsOfSection, loadTables, type DeclaredOpt
 export type { Endpoints, Forgetting, Obstacle, Peer, RetireProgress } from './roles/running-role.ts';
 export { keyFingerprint, readKeyFile, readTokenFile } from './options/secrets.ts';
 export type { TlsFiles } from './clients/tls-files.ts';
-export { requestAllowance } from './clients/request-allowance.ts';
+export { busyError, requestAllowance, scaledToMemory } from './clients/request-allowance.ts';
 export { Tokens } from './clients/tokens.ts';
 export type { NodeState } from './health/status.ts';
 export { realParts, assembleHost } from './lifecycle/create-host.ts';

@@ -1,5 +1,6 @@
+import { RequestAllowance } from '@grp/core/internal';
 import { expect, test } from 'vitest';
-import { allowanceBytesOf } from '../src/clients/request-allowance.ts';
+import { allowanceBytesOf, scaledToMemory } from '../src/clients/request-allowance.ts';
 
 const mebibyte = 1_048_576;
 
@@ -10,4 +11,9 @@ test.for([
   [65_536, 65_536, 256],
 ] as const)('a heap of %i MiB in %i MiB of memory allows %i MiB of requests', ([heap, memory, allowed]) => {
   expect(allowanceBytesOf({ heapBytes: heap * mebibyte, memoryBytes: memory * mebibyte })).toBe(allowed * mebibyte);
+});
+
+test('an allowance below 64 MiB lowers the number of transfers, at most to a quarter', () => {
+  const counts = [256, 64, 32, 4].map((allowed) => scaledToMemory(256, new RequestAllowance(allowed * mebibyte)));
+  expect(counts).toEqual([256, 256, 128, 64]);
 });

@@ -1,27 +1,18 @@
-// Limits the time and the memory that request bodies take while Fastify buffers them. Routes with
+// Limits the time and the memory that bodies take while Fastify buffers them. The requests of routes with
 // `config: { streams: true }` are exempt, because they buffer little and may take arbitrarily long.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
-import { defineErrors, type Clock } from '@grp/core';
+import type { Clock } from '@grp/core';
 import {
   AdmittedBody,
-  sharedTraits,
+  ResponseRoom,
   smallRequestBytes,
   type BodyRefusal,
   type RequestAllowance,
 } from '@grp/core/internal';
 import { httpError } from '@grp/host/api';
-import { refuseSlow } from '@grp/host/internal';
+import { busyError, refuseSlow } from '@grp/host/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-
-const busyError = defineErrors({
-  NODE_BUSY: {
-    kind: 'unreachable',
-    traits: sharedTraits.NODE_BUSY,
-    message: 'The node has no memory for another large request.',
-    hint: 'Nothing was done. Try again, send fewer large requests at a time, or give the node more memory.',
-  },
-});
 
 export const protobufType = 'application/x-protobuf';
 
@@ -62,6 +53,14 @@ export function limitBodies(app: FastifyInstance, { clock, timeoutMs, allowance 
   });
 }
 
+/** Refuses a GET whose large JSON finds no room. It has been built by then, but it is not kept for a slow client. */
+export function limitResponses(app: FastifyInstance, allowance: RequestAllowance): void {
+  app.addHook('onSend', ({ method }, reply, payload, done) => {
+    const fits = method !== 'GET' || typeof payload !== 'string' || new ResponseRoom(allowance, reply.raw).take(payload.length);
+    done(fits ? null : busyError(), payload);
+  });
+}
+
 function isProtobuf({ headers }: IncomingMessage): boolean {
   return headers['content-type']?.split(';', 1)[0]?.trim().toLowerCase() === protobufType;
 }
@@ -95,7 +94,7 @@ function whenResponding(response: ServerResponse, listener: () => void): void {
 }
 
 function errorOf(refusal: BodyRefusal, { routeOptions }: FastifyRequest): Error {
-  if (refusal === 'busy') return busyError('NODE_BUSY');
+  if (refusal === 'busy') return busyError();
   // The server's error handler translates this like Fastify's own error.
   if (refusal === 'too-large') return Object.assign(new Error('the body is too large'), { statusCode: 413 });
   const problem = `it has more than ${routeOptions.config.objectsMax} objects and lists`;

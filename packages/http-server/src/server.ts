@@ -26,7 +26,7 @@ import type { HostConfig, NodeListener } from '@grp/host';
 import { httpError, HttpStreams } from '@grp/host/api';
 import { listenError, refuseUnreadable } from '@grp/host/internal';
 import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
-import { limitBodies, protobufType } from './bodies.ts';
+import { limitBodies, limitResponses, protobufType } from './bodies.ts';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
@@ -269,6 +269,7 @@ export function createServer(options: ServerOptions) {
   app.server.maxConnections = config.connectionsMax + 2 * streams.max;
   app.server.headersTimeout = config.requestTimeoutMs;
   limitBodies(app, { clock, timeoutMs: config.requestTimeoutMs, allowance: options.allowance });
+  if (options.allowance !== undefined) limitResponses(app, options.allowance);
 
   let closing: Promise<void> | undefined;
   return {

@@ -23,6 +23,7 @@ async function open(requestTimeoutMs = 60_000) {
   });
   const options = { bodyLimit: 400_000, config: { objectsMax: 10_000 } };
   server.app.post('/put', options, async () => ({}));
+  server.app.get<{ Params: { size: string } }>('/:size', async ({ params }) => ({ text: 'x'.repeat(Number(params.size)) }));
   server.app.post('/watch', options, (_, reply) => void reply.hijack().raw.write('{}\n'));
   await server.app.listen({ host: '127.0.0.1', port: 0 });
   onTestFinished(() => server.app.close());
@@ -39,7 +40,8 @@ async function open(requestTimeoutMs = 60_000) {
     await expect.poll(() => allowance.usedBytes).toBe(large.length);
     return upload;
   };
-  return { allowance, clock, begin, post, stall };
+  const get = (size: number) => outcomeOf(request({ host: '127.0.0.1', port, path: `/${size}` }).end());
+  return { allowance, clock, begin, get, post, stall };
 }
 
 async function outcomeOf(sent: ClientRequest): Promise<string> {
@@ -97,4 +99,12 @@ test('a body with too many bytes or objects is refused, and keeps no room', asyn
   expect([await post(objects(10_000)), await post(objects(10_001))]).toEqual(['200', '400 NODE_BODY_INVALID']);
   expect(await outcomeOf(begin(undefined).end(' '.repeat(400_001)))).toBe('413 NODE_BODY_TOO_LARGE');
   expect([await outcomeOf(begin(undefined).end(large)), allowance.usedBytes]).toEqual(['200', 0]);
+});
+
+test('a large response needs room, and gives it back', async () => {
+  const { allowance, get, stall } = await open();
+  const served = await get(300_000);
+  await expect.poll(() => allowance.usedBytes).toBe(0);
+  await stall();
+  expect([await get(100_000), await get(300_000)]).toEqual([served, expect.stringContaining('NODE_BUSY')]);
 });

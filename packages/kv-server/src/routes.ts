@@ -5,9 +5,9 @@
 // meant for a different store, applies the client's timeout, explains why the store is unavailable, and tracks the
 // progress of large requests. The protocol is described under "HTTP" in packages/kv/PROTOCOL.md.
 import { GrpError, type Clock } from '@grp/core';
-import { Arrival, freeBuffer, freeMemory, isExpectedStore } from '@grp/core/internal';
+import { Arrival, freeBuffer, freeMemory, isExpectedStore, ResponseRoom } from '@grp/core/internal';
 import { asDocument, streamsOf, type HttpReply, type HttpRequest, type Router } from '@grp/host/api';
-import { readClientTimeout, servePerRequest } from '@grp/host/internal';
+import { busyError, readClientTimeout, requestAllowance, servePerRequest } from '@grp/host/internal';
 import type { HostedGroup } from '@grp/host/internal/raft';
 import {
   answerBinaryRequest,
@@ -140,7 +140,9 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
         const position = positionOf(request.headers);
         const { signal, ranOut, ms } = readClientTimeout(request, reply, clock);
         const disk = watchDisk(group, clock, signal);
-        const options = { signal: disk.signal, timeoutMs: Math.min(ms * timeoutShare, timeoutMsMax), position };
+        const whenFits = <Value>(build: (mustFit: (bytes: number) => void) => Value): Promise<Value> =>
+          new ResponseRoom(requestAllowance, reply.raw).build(build, clock, busyError);
+        const options = { signal: disk.signal, timeoutMs: Math.min(ms * timeoutShare, timeoutMsMax), position, whenFits };
         try {
           const { body } = request;
           if (!Buffer.isBuffer(body)) {

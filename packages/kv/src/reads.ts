@@ -6,17 +6,21 @@
 // compute the same numbers.
 import { bytesOf, keyOf, onlyKey, rangeOf, sortOrders, sortTargets } from './bytes.ts';
 import { kvError } from './errors.ts';
-import type { KeyValue, RangeResponse, RangeRequest } from './messages.ts';
+import type { KeyValue, RangeResponse, RangeRequest, TxnResponse } from './messages.ts';
 import { sizeOf, type Store, type StoredVersion, type Version } from './store.ts';
+
+/** Is told the size of a response before that is built, and throws if there is no memory for it. */
+export type MustFit = (bytes: number) => void;
 
 /**
  * Answers a range request from the store, at the requested revision or else the current one.
  * @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE, KV_ANSWER_TOO_LARGE
  */
-export function readRange(store: Store, request: RangeRequest, bytesMax: number): RangeResponse {
+export function readRange(store: Store, request: RangeRequest, bytesMax: number, mustFit?: MustFit): RangeResponse {
   const { countOnly, keysOnly } = request;
   const versions = readVersions(store, request);
-  const { shown, more, seen } = countOnly ? emptySelection : select(versions, request, bytesMax);
+  const { shown, more, seen, bytes } = countOnly ? emptySelection : select(versions, request, bytesMax);
+  mustFit?.(bytes);
   const { key, rangeEnd } = request;
   const count = seen ?? store.count(rangeOf(key, rangeEnd) ?? onlyKey(keyOf(key)), revisionOf(request));
   return { kvs: shown.map((version) => keyValueOf(version, keysOnly)), more, count: BigInt(count) };
@@ -29,9 +33,10 @@ interface Selection {
   readonly more: boolean;
   /** The number of keys in the range before filtering, or undefined if the range was not scanned to its end. */
   readonly seen: number | undefined;
+  readonly bytes: number;
 }
 
-const emptySelection: Selection = { shown: [], more: false, seen: undefined };
+const emptySelection: Selection = { shown: [], more: false, seen: undefined, bytes: 0 };
 
 /** Applies the filters, the order and the limit of a request. @throws GrpError KV_ANSWER_TOO_LARGE */
 function select(versions: Iterable<StoredVersion>, request: RangeRequest, bytesMax: number): Selection {
@@ -52,7 +57,7 @@ function select(versions: Iterable<StoredVersion>, request: RangeRequest, bytesM
   for (const version of versions) {
     seen++;
     if (!isWanted(version)) continue;
-    if (order === undefined && found.length === limit) return { shown: found, more: true, seen: undefined };
+    if (order === undefined && found.length === limit) return { shown: found, more: true, seen: undefined, bytes };
     if (returnsAllFound) addToResponseSize(version);
     found.push(version);
   }
@@ -60,7 +65,7 @@ function select(versions: Iterable<StoredVersion>, request: RangeRequest, bytesM
   if (order !== undefined) found.sort(order);
   const shown = found.length > limit ? found.slice(0, limit) : found;
   if (!returnsAllFound) for (const version of shown) addToResponseSize(version);
-  return { shown, more: found.length > limit, seen };
+  return { shown, more: found.length > limit, seen, bytes };
 }
 
 function responseBytesOf(version: StoredVersion, { keysOnly }: RangeRequest): number {
@@ -81,7 +86,18 @@ export function bytesOfResponse(store: Store, request: RangeRequest, isChanged: 
       if (request.revision > 0n || !isChanged(version.key)) yield version;
     }
   }
-  return select(unchanged(), request, Infinity).shown.reduce((sum, one) => sum + responseBytesOf(one, request), 0);
+  return select(unchanged(), request, Infinity).bytes;
+}
+
+/** Returns the bytes of the keys and values that the reads of a transaction have returned. */
+export function bytesOfTxnResponse({ responses }: TxnResponse): number {
+  let bytes = 0;
+  for (const { response } of responses) {
+    if (response.case === 'responseTxn') bytes += bytesOfTxnResponse(response.value);
+    if (response.case !== 'responseRange') continue;
+    for (const { key, value } of response.value.kvs) bytes += key.length + value.length;
+  }
+  return bytes;
 }
 
 /**

@@ -59,7 +59,7 @@ import { LeaseKeeper } from './lease-keeper.ts';
 import { LeaseReleaser } from './lease-releaser.ts';
 import { newLeaseId } from './leases.ts';
 import type { Command } from './log-messages.ts';
-import { keyValueOf, readRange } from './reads.ts';
+import { bytesOfTxnResponse, keyValueOf, readRange, type MustFit } from './reads.ts';
 import { RetryingLog } from './retrying-log.ts';
 import { kvServiceConfig, type KvServiceConfig } from './config.ts';
 import { sizeOf, type Store, type Version } from './store.ts';
@@ -95,6 +95,12 @@ const serviceChecks: OptionChecks<KvServiceOptions> = {
   clockRevisions: is.boolean,
   leaseRoute: is.function,
 };
+
+/** The option with which a port limits the memory of its responses. */
+interface ResponseOptions {
+  /** Calls `build` when there is memory for the response of a read, possibly more than once. */
+  readonly whenFits?: (<Value>(build: (mustFit: MustFit) => Value) => Promise<Value>) | undefined;
+}
 
 /** The bytes that a batch reserves for its request id and the rest of its header. */
 const batchHeadBytes = 64;
@@ -211,13 +217,14 @@ export class KvService implements KvBackend {
    */
   async execute<Request extends CommandRequest>(
     asked: Request,
-    options: ExecuteOptions = {},
+    options: ExecuteOptions & ResponseOptions = {},
   ): Promise<Carried<Request>> {
-    const { requestId, signal, timeoutMs } = options;
+    const { requestId, signal, timeoutMs, whenFits } = options;
     const checking = asked.case === 'txn' ? this.checkTxnSize(sizeOfTxn(asked.value), options) : undefined;
     if (checking !== undefined) await checking;
     if (asked.case === 'txn' && isReadOnly(asked.value)) {
-      return (await this.#readOnlyTxn(asked.value, { signal, timeoutMs })) as Carried<Request>;
+      const read = await this.mayReadTxn(asked.value, { signal, timeoutMs });
+      return (await (whenFits?.(read) ?? read())) as Carried<Request>;
     }
     if (this.#renewsRetiredLease(asked)) {
       return { revision: this.revision, value: { ID: asked.value.ID, TTL: 0n } } as Carried<Request>;
@@ -279,15 +286,18 @@ export class KvService implements KvBackend {
   }
 
   /**
-   * Runs a transaction without writes on this server's replica, without a log entry. It waits for the read barrier
-   * unless all its reads are `serializable`.
+   * Resolves with a function that runs a transaction without writes on this server's replica, without a log entry. It
+   * waits for the read barrier unless all its reads are `serializable`.
    */
-  async #readOnlyTxn(txn: TxnRequest, options: ReadOptions): Promise<AtRevision<TxnResponse>> {
+  async mayReadTxn(txn: TxnRequest, options?: ReadOptions): Promise<(mustFit?: MustFit) => AtRevision<TxnResponse>> {
     const isLocal = operationsOf(txn).every(
       ({ request }) => request.case === 'requestRange' && request.value.serializable,
     );
     await this.mayRead({ serializable: isLocal }, options);
+    return (mustFit) => this.#readTxn(txn, mustFit);
+  }
 
+  #readTxn(txn: TxnRequest, mustFit: MustFit | undefined): AtRevision<TxnResponse> {
     // Refuse to read at a revision that the store has skipped after a loss of data.
     for (const { request } of operationsOf(txn)) {
       if (request.case === 'requestRange') this.store.checkNotLost(Number(request.value.revision));
@@ -296,7 +306,9 @@ export class KvService implements KvBackend {
     const countsReturned = true;
     const { answer } = this.#machine.state.apply({ case: 'txn', value: txn }, countsReturned);
     if (answer.case === 'refusal') throw codec.errorOfRefusal(answer.value);
-    return { revision: this.revision, value: answer.value as TxnResponse };
+    const value = answer.value as TxnResponse;
+    mustFit?.(bytesOfTxnResponse(value));
+    return { revision: this.revision, value };
   }
 
   /**
@@ -306,7 +318,7 @@ export class KvService implements KvBackend {
    */
   async txn(request: TxnRequest | undefined, encoded: Uint8Array): Promise<{ revision: number; body: Uint8Array }> {
     if (request !== undefined && isReadOnly(request)) {
-      const { revision, value } = await this.#readOnlyTxn(request, {});
+      const { revision, value } = (await this.mayReadTxn(request))();
       return { revision, body: encodeShape(TxnResponse, value) };
     }
     const isLong = request !== undefined && hasLongResult({ case: 'txn', value: request });
@@ -325,9 +337,9 @@ export class KvService implements KvBackend {
    * Reads a range. The read is linearizable, unless the request sets `serializable` to accept possibly stale data.
    * @throws GrpError as `execute`
    */
-  async range(request: RangeRequest, options: ReadOptions = {}): Promise<AtRevision<RangeResponse>> {
+  async range(request: RangeRequest, options: ReadOptions & ResponseOptions = {}): Promise<AtRevision<RangeResponse>> {
     await this.mayRead(request, options);
-    return this.read(request);
+    return options.whenFits?.((mustFit) => this.read(request, mustFit)) ?? this.read(request);
   }
 
   /**
@@ -342,14 +354,14 @@ export class KvService implements KvBackend {
    * Reads a range synchronously from this server's replica. Await `mayRead` first.
    * @throws GrpError KV_* if the request is invalid
    */
-  read(request: RangeRequest): AtRevision<RangeResponse> {
+  read(request: RangeRequest, mustFit?: MustFit): AtRevision<RangeResponse> {
     const { store, config } = this.#machine.state;
     if (request.key.length === 0 || request.key.length > config.keyBytesMax) {
       throw kvError('KV_KEY_INVALID', { context: { bytes: request.key.length, max: config.keyBytesMax } });
     }
     // Revision 0 means the present. A past revision must not be one that the store has skipped after a loss of data.
     if (request.revision > 0n) store.checkNotLost(Number(request.revision));
-    return { revision: store.revision, value: readRange(store, request, config.answerBytesMax) };
+    return { revision: store.revision, value: readRange(store, request, config.answerBytesMax, mustFit) };
   }
 
   /** Resolves when this server's replica has everything that was acknowledged before the call. */

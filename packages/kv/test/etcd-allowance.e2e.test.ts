@@ -110,3 +110,19 @@ test('the gateway refuses an oversized transaction before it decodes it', async 
   expect(await withComparisons(129)).toBe('etcdserver: too many operations in txn request');
   expect(await withComparisons(250_000)).toBe('etcdserver: request is too large');
 });
+
+test.each([
+  ['/v3/kv/range', { key: 'YQ==' }],
+  ['/v3/kv/txn', { success: [{ request_range: { key: 'YQ==' } }] }],
+])('a large response to %s waits for room', async (path, request) => {
+  const { allowance, grpc, http1 } = await open();
+  await grpc(300_000);
+  allowance.take(allowedBytes);
+  const reading = http1(JSON.stringify(request), path);
+  await expect.poll(() => allowance.hasWaiters).toBe(true);
+  expect(await http1('{"key":"Yg=="}', '/v3/kv/range')).toBe('ok');
+
+  allowance.free(allowedBytes);
+  expect(await reading).toBe('ok');
+  await expect.poll(() => allowance.usedBytes).toBe(0);
+});

@@ -78,7 +78,7 @@ import { xmlDeclaration, xmlDocument } from './xml.ts';
 export const s3Config = defineConfig({
   /**
    * The maximum number of concurrent requests. Further requests get the error SlowDown. Each upload needs up to 12 MiB
-   * of memory.
+   * of memory, so a node with little memory lowers the default.
    */
   requestsMax: setting(256, 'count', [1, 100_000]),
   /** The maximum number of client connections. Further connections are closed. */

@@ -20,6 +20,7 @@ import {
   parseTlsName,
   isWildcard,
   reachableHost,
+  requestAllowance,
   vouchFor,
   type InternalRoleContext,
 } from '@grp/host/internal';
@@ -77,7 +78,7 @@ export function openWebRole(context: InternalRoleContext, own: WebPageOptions): 
   const listener = context.clients.listener('web', { asksCertificate: false, isBehindProxy: behindProxy });
   const urlOf = (address: string): string => `${listener.schemeAt(parseAddress(address).host)}://${address}`;
   const proxyHops = behindProxy ? config.webProxyHops : 0;
-  const server = createServer({ config, clock, logger, report, guard: guardPage, proxyHops });
+  const server = createServer({ config, clock, logger, report, guard: guardPage, proxyHops, allowance: requestAllowance });
   const { app } = server;
   recordRefusals(app, listener);
   if (behindProxy) {

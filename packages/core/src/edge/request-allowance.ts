@@ -1,5 +1,5 @@
 // Limits the memory that large requests of clients occupy together, so that a burst of them cannot exhaust the heap. A
-// node's HTTP API and its etcd port share one `RequestAllowance`.
+// node's HTTP API and its etcd port share one `RequestAllowance`. Large responses use it too (response-room.ts).
 //
 // A request is "large" if its body has more than `smallRequestBytes`. Small requests are not counted at all, so they
 // pay nothing for the limit, and uploads that fill the allowance cannot hold them up. Their number is limited in other
@@ -35,6 +35,10 @@ export class RequestAllowance {
 
   get usedBytes(): number {
     return this.#usedBytes;
+  }
+
+  get hasWaiters(): boolean {
+    return this.#waiting.size > 0;
   }
 
   /** Takes room if there is enough. A request that is larger than the whole allowance gets it when it is unused. */

@@ -1,5 +1,6 @@
-// The allowance for large requests. All ports and all nodes of a process share it, because they share the memory.
-import { RequestAllowance, type MemorySize } from '@grp/core/internal';
+// The allowance for large requests and responses. All ports and all nodes of a process share it, because they share the memory.
+import { defineErrors, type GrpError } from '@grp/core';
+import { RequestAllowance, sharedTraits, type MemorySize } from '@grp/core/internal';
 import { memoryLimits } from '@grp/storage/internal/node';
 
 const mebibyte = 1_048_576;
@@ -13,3 +14,21 @@ export function allowanceBytesOf({ heapBytes, memoryBytes }: MemorySize): number
 }
 
 export const requestAllowance: RequestAllowance = new RequestAllowance(allowanceBytesOf(memoryLimits));
+
+/** Scales a number of concurrent transfers down for an allowance below 64 MiB, at most to a quarter. */
+export function scaledToMemory(count: number, { maxBytes } = requestAllowance): number {
+  return Math.ceil(count * Math.min(1, Math.max(0.25, maxBytes / (64 * mebibyte))));
+}
+
+const allowanceError = defineErrors({
+  NODE_BUSY: {
+    kind: 'unreachable',
+    traits: sharedTraits.NODE_BUSY,
+    message: 'The node has no memory for another large request or response.',
+    hint: 'Nothing was done. Try again, send fewer large requests at a time, or give the node more memory.',
+  },
+});
+
+export function busyError(): GrpError {
+  return allowanceError('NODE_BUSY');
+}

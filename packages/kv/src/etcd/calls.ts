@@ -15,6 +15,7 @@ import { create, decodeShape, encodeShape } from '@grp/core/internal';
 import { ByteReader, ByteWriter, type Shape } from '@grp/core/wire';
 import { type GrpcStatus, status, StatusError } from '@grp/grpc';
 import type { AtRevision } from '../backend.ts';
+import { isReadOnly } from '../batcher.ts';
 import { bytesOf, compareResults, compareTargets, keyOf, sortOrders, sortTargets, decodeText, utf8 } from '../bytes.ts';
 import { countPlainPuts } from '../codec.ts';
 import { grantLease } from '../client/lease.ts';
@@ -93,11 +94,10 @@ export function kvCalls({ service }: CallParts): Readonly<Record<string, UnaryCa
       // Wait until the replica is recent enough for this read. The read itself is synchronous, and happens later.
       await service.mayRead(request);
       return (mustFit) => {
-        const { revision, value } = service.read(request);
+        const { revision, value } = service.read(request, mustFit);
         // 32 bytes are enough for the fields other than the entries.
         let size = 32;
         for (const { key, value: content } of value.kvs) size += key.length + content.length + entryBytesMax;
-        mustFit(size);
         const writer = new ByteWriter(size);
         kv.RangeResponse.write(writer, value);
         return { revision, body: writer.finish() };
@@ -116,8 +116,16 @@ export function kvCalls({ service }: CallParts): Readonly<Record<string, UnaryCa
       }
       const request = decode(kv.TxnRequest, bytes);
       checkTxn(request);
-      const { revision, body } = await service.txn(request, bytes);
-      return { revision, body: withHeaders(body, encodeShape(kv.PutResponse, innerHeader(revision))) };
+      const respond = ({ revision, body }: Response): Response => ({
+        revision,
+        body: withHeaders(body, encodeShape(kv.PutResponse, innerHeader(revision))),
+      });
+      if (!isReadOnly(request)) return respond(await service.txn(request, bytes));
+      const read = await service.mayReadTxn(request);
+      return (mustFit) => {
+        const { revision, value } = read(mustFit);
+        return respond({ revision, body: encodeShape(kv.TxnResponse, value) });
+      };
     },
     Compact: unary(kv.CompactionRequest, kv.CompactionResponse, (value) => service.execute({ case: 'compact', value })),
   };

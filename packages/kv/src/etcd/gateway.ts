@@ -9,6 +9,7 @@ import { Socket } from 'node:net';
 import type { Clock, Millis } from '@grp/core';
 import {
   AdmittedBody,
+  ResponseRoom,
   decodeShape,
   encodeShape,
   list,
@@ -198,9 +199,9 @@ async function execute(parts: GatewayParts, route: Route, json: JsonObject, resp
   response.on('close', () => clientGone.abort());
   const call = parts.calls.get(`/${path}`) as UnaryCall;
   const reply = await call(bytes, () => clientGone.signal);
-  // A handler may return a function that builds the response. Its argument checks the response's size against the
-  // client's memory limit, which the gateway does not enforce.
-  const encoded = parts.encode(typeof reply === 'function' ? reply(() => {}) : reply);
+  const room = new ResponseRoom(parts.allowance, response);
+  const busy = (): Error => new StatusError(etcdErrors.tooManyRequests);
+  const encoded = parts.encode(typeof reply === 'function' ? await room.build(reply, parts.clock, busy) : reply);
   const document = decodeDocument(responseShape, Buffer.concat(encoded));
   // `LeaseKeepAlive` is a stream in gRPC, and etcd wraps each message of a stream in `result`.
   return send(response, 200, path === keepAlivePath ? { result: document } : document);

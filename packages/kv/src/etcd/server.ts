@@ -106,6 +106,8 @@ const checks: OptionChecks<EtcdServerOptions> = {
 /** The largest request that is accepted. It fits one of the store's commands, with some room for framing. */
 const requestBytesMax = 2_000_000;
 const allowanceBytesDefault = 268_435_456;
+/** The range of the memory for gRPC's unread responses. The largest response must always fit. */
+const waitingBytes = { min: 67_108_864, max: 268_435_456 };
 const watchesPerStreamMax = 100_000;
 /** The maximum number of lease renewals in flight on one stream. */
 const renewalsMax = 10_000;
@@ -186,6 +188,8 @@ export class EtcdServer {
       tls,
       listener,
       requestBytesMax,
+      // These bytes are outside the heap and are not copied, so they may be several times the allowance.
+      waitingBytesMax: Math.min(Math.max(4 * this.#allowance.maxBytes, waitingBytes.min), waitingBytes.max),
       uploads: { charge: (bytes, path) => this.#charge(bytes, path), refund: (bytes) => this.#allowance.free(bytes) },
       methods: this.#methods,
       errorOf: (cause, path) => this.#errorOf(cause, path),
