@@ -132,8 +132,9 @@ function session(address: string, tls: ClientTls | undefined): Promise<string> {
           room,
           invitation: '',
         });
-        if (!(await client.ask('/grp.chat.v1.Chat/JoinRoom', join, { authorization: `Bearer ${token}` })))
+        if (!(await client.ask('/grp.chat.v1.Chat/JoinRoom', join, { authorization: `Bearer ${token}` }))) {
           return undefined;
+        }
       }
       return token;
     } finally {

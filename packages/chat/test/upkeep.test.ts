@@ -47,7 +47,7 @@ function open(limits: Partial<StateConfig> = {}) {
   upkeep.start();
   let ids = 0;
   const id = () => requestId(++ids);
-  const join = (room: string, caller: Caller) => chat.change(id(), { case: 'join', value: { room } }, caller);
+  const join = (room: string, caller: Caller) => chat.join(id(), room, '', caller);
   const login = async (name: string): Promise<Caller> => {
     const nobody = { token: undefined, signal };
     if (view().account(name) === undefined) await chat.register(id(), name, 'a long password', nobody);

@@ -168,7 +168,7 @@ describe('the failover policy', () => {
     }
   });
 
-  test.each([
+  test.each<[readonly string[], number, string | undefined]>([
     [[a, b, c], Infinity, 'untrusted'],
     [[a, b], Infinity, 'goes on'],
     [[a], 10, 'untrusted'],

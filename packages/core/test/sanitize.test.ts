@@ -174,10 +174,11 @@ describe('whatever the text', () => {
 });
 
 describe('a name in a listing', () => {
-  test.each([...harmless, ['a path of Windows', 'C:\\users\\new'], ['joiners in words', 'می\u200Cخواهم 👩\u200D💻']])(
-    'stays as it is: %s',
-    (_, name) => expect(escapeName(name)).toBe(name),
-  );
+  test.each<readonly [string, string]>([
+    ...harmless,
+    ['a path of Windows', 'C:\\users\\new'],
+    ['joiners in words', 'می\u200Cخواهم 👩\u200D💻'],
+  ])('stays as it is: %s', (_, name) => expect(escapeName(name)).toBe(name));
 
   test('shows what cannot be seen', () => {
     expect(escapeName('\uFEFFann\r\n\u001B[2J')).toBe(String.raw`\ufeffann\u000d\u000a\u001b[2J`);

@@ -183,7 +183,7 @@ export class DfsPart {
     this.#ownStore = this.group.server.ownStore;
     /** How the master sends its orders to file servers. `tapOrders` adds them to the node's recording, if any. */
     const orders = fileServerOrders(this.transfers);
-    const { reads, s3Domains: domains } = own;
+    const { reads } = own;
     this.service = createMetaService({
       log: replicatedLog(this.group, { clock, reads, leader: () => this.#leaderAddress() }),
       meta: this.meta,
@@ -220,14 +220,7 @@ export class DfsPart {
     this.objects = { client: this.#openClient({ anyNames: true }), group: this.group };
     this.replicas = new OwnReplicas({ node: name, store, clock, stallMs: clientConfig.resolve(own.client).stallMs });
     const objects = this.#openObjectStore();
-    // Do not ask S3 clients for a TLS certificate. They authenticate by signing requests, and most cannot send one.
-    const names = domains?.flatMap((domain) => [domain, `*.${domain}`]);
-    const listener = context.clients.listener('s3', { asksCertificate: false, names });
-    const requestsMax = own.s3Server?.requestsMax ?? scaledToMemory(s3Config.defaults.requestsMax);
-    this.s3 =
-      own.s3 === undefined
-        ? undefined
-        : new S3Server({ store: objects, clock, logger, onError, domains, listener, config: { ...own.s3Server, requestsMax } });
+    this.s3 = this.#openS3(objects);
     // Share the S3 server's `Access`, so that the server immediately sees changes made through this node's routes.
     this.access = this.s3?.access ?? new Access(objects, clock);
     this.#local = { client: this.#openLocalClient(), group: this.group };
@@ -448,6 +441,17 @@ export class DfsPart {
     const { consistency } = this.group.server;
     if (consistency.check.isAside) throw consistency.problem;
     return this.#local;
+  }
+
+  #openS3(store: ReturnType<typeof objectStore>): S3Server | undefined {
+    const { own, clients, clock, logger, report: onError } = this.#context;
+    if (own.s3 === undefined) return undefined;
+    const { s3Domains: domains } = own;
+    // Do not ask S3 clients for a TLS certificate. They authenticate by signing requests, and most cannot send one.
+    const names = domains?.flatMap((domain) => [domain, `*.${domain}`]);
+    const listener = clients.listener('s3', { asksCertificate: false, names });
+    const requestsMax = own.s3Server?.requestsMax ?? scaledToMemory(s3Config.defaults.requestsMax);
+    return new S3Server({ store, clock, logger, onError, domains, listener, config: { ...own.s3Server, requestsMax } });
   }
 
   /** Adapts the file store to the interface that the S3 server uses. */

@@ -13,7 +13,13 @@ import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } f
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
 import { serve, type Registry, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';
-import { scaledToMemory, servePerRequest, storeRecordName, type InternalRoleContext, type OfflineState } from '@grp/host/internal';
+import {
+  scaledToMemory,
+  servePerRequest,
+  storeRecordName,
+  type InternalRoleContext,
+  type OfflineState,
+} from '@grp/host/internal';
 import { LimitedState } from '@grp/host/internal/raft';
 import type { Access } from '@grp/s3';
 import { hasRight } from '@grp/s3/internal';
@@ -43,7 +49,12 @@ const folder = 'dfs';
  */
 export async function openDfsRole(host: InternalRoleContext, own: DfsRoleOptions): Promise<RunningRole<DfsClient>> {
   const transfersMax = own.config?.transfersMax ?? scaledToMemory(dfsServerConfig.defaults.transfersMax);
-  const context = { ...host, own, network: host.network(), config: dfsServerConfig.resolve({ ...own.config, transfersMax }) };
+  const context = {
+    ...host,
+    own,
+    network: host.network(),
+    config: dfsServerConfig.resolve({ ...own.config, transfersMax }),
+  };
   const { dataDir, logger } = context;
   const member = host.service(swim);
   if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group: folder } });

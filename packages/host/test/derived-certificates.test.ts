@@ -5,7 +5,7 @@ import { expect, test, vi } from 'vitest';
 import { DerivedCertificates } from '../src/clients/derived-certificates.ts';
 
 test('a certificate follows the addresses of the machine, and is issued again only for a new one', async () => {
-  const keyring = new Keyring({ keys: [new Uint8Array(32)], aead: nodeAead, random: systemRandom() });
+  const keyring = new Keyring({ keys: [new Uint8Array(32)], aead: nodeAead(), random: systemRandom() });
   const onChange = vi.fn<() => void>();
   const addresses = ['10.0.0.5'];
   const derived = new DerivedCertificates(keyring, [], onChange, () => addresses);

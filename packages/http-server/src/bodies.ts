@@ -56,8 +56,9 @@ export function limitBodies(app: FastifyInstance, { clock, timeoutMs, allowance 
 /** Refuses a GET whose large JSON finds no room. It has been built by then, but it is not kept for a slow client. */
 export function limitResponses(app: FastifyInstance, allowance: RequestAllowance): void {
   app.addHook('onSend', ({ method }, reply, payload, done) => {
-    const fits = method !== 'GET' || typeof payload !== 'string' || new ResponseRoom(allowance, reply.raw).take(payload.length);
-    done(fits ? null : busyError(), payload);
+    const fits =
+      method !== 'GET' || typeof payload !== 'string' || new ResponseRoom(allowance, reply.raw).take(payload.length);
+    return fits ? done(null, payload) : done(busyError());
   });
 }
 

@@ -23,7 +23,9 @@ async function open(requestTimeoutMs = 60_000) {
   });
   const options = { bodyLimit: 400_000, config: { objectsMax: 10_000 } };
   server.app.post('/put', options, async () => ({}));
-  server.app.get<{ Params: { size: string } }>('/:size', async ({ params }) => ({ text: 'x'.repeat(Number(params.size)) }));
+  server.app.get<{ Params: { size: string } }>('/:size', async ({ params }) => ({
+    text: 'x'.repeat(Number(params.size)),
+  }));
   server.app.post('/watch', options, (_, reply) => void reply.hijack().raw.write('{}\n'));
   await server.app.listen({ host: '127.0.0.1', port: 0 });
   onTestFinished(() => server.app.close());

@@ -142,7 +142,12 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
         const disk = watchDisk(group, clock, signal);
         const whenFits = <Value>(build: (mustFit: (bytes: number) => void) => Value): Promise<Value> =>
           new ResponseRoom(requestAllowance, reply.raw).build(build, clock, busyError);
-        const options = { signal: disk.signal, timeoutMs: Math.min(ms * timeoutShare, timeoutMsMax), position, whenFits };
+        const options = {
+          signal: disk.signal,
+          timeoutMs: Math.min(ms * timeoutShare, timeoutMsMax),
+          position,
+          whenFits,
+        };
         try {
           const { body } = request;
           if (!Buffer.isBuffer(body)) {

@@ -78,7 +78,15 @@ export function openWebRole(context: InternalRoleContext, own: WebPageOptions): 
   const listener = context.clients.listener('web', { asksCertificate: false, isBehindProxy: behindProxy });
   const urlOf = (address: string): string => `${listener.schemeAt(parseAddress(address).host)}://${address}`;
   const proxyHops = behindProxy ? config.webProxyHops : 0;
-  const server = createServer({ config, clock, logger, report, guard: guardPage, proxyHops, allowance: requestAllowance });
+  const server = createServer({
+    config,
+    clock,
+    logger,
+    report,
+    guard: guardPage,
+    proxyHops,
+    allowance: requestAllowance,
+  });
   const { app } = server;
   recordRefusals(app, listener);
   if (behindProxy) {

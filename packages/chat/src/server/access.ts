@@ -99,7 +99,7 @@ export function refusalOf(view: ChatView, intent: Intent): GrpError | undefined 
   const invitation = intent.invitation === undefined ? undefined : view.invitation(intent.invitation, 0);
   if (invitation !== undefined && !isHonoured(view, invitation)) return chatError('CHAT_INVITATION_ENDED');
 
-  const { room: name, incarnation } = intent;
+  const { room: name } = intent;
   if (name === undefined || !dependsOnRoom(intent)) return undefined;
   if (intent.case === 'deleteMessage') {
     const room = view.room(name);
@@ -108,15 +108,22 @@ export function refusalOf(view: ChatView, intent: Intent): GrpError | undefined 
       : chatError('CHAT_ROOM_DENIED');
   }
 
-  // If the room of a `send` or `invite` does not exist, the state creates a public room with that name. Prevent this if
-  // the client meant a particular incarnation, or if the deleted room may have been private. A message creates no room
-  // but `general`, because the sender may have mistyped the name of a private one.
+  const refusal = roomRefusal(view, name, intent);
+  if (refusal === undefined) return undefined;
+  return account === undefined ? chatError('CHAT_NOT_LOGGED_IN') : new GrpError(specialErrors[refusal]);
+}
+
+/**
+ * If the room of a `send` or `invite` does not exist, the state creates a public room with that name. This prevents that
+ * if the client meant a particular incarnation, or if the deleted room may have been private. A message creates no room
+ * but `general`, because the sender may have mistyped the name of a private one.
+ */
+function roomRefusal(view: ChatView, name: string, intent: Intent): 'roomDeleted' | 'roomMissing' | undefined {
+  const { incarnation } = intent;
   const isGone = incarnation === undefined ? mayHaveBeenPrivate(view, name) : incarnation !== incarnationOf(view, name);
-  const isUnknown =
-    intent.case === 'send' && name !== 'general' && view.room(name) === undefined && parseRoom(name) !== undefined;
-  if (!isGone && !isUnknown) return undefined;
-  if (account === undefined) return chatError('CHAT_NOT_LOGGED_IN');
-  return new GrpError(isGone ? specialErrors.roomDeleted : specialErrors.roomMissing);
+  if (isGone) return 'roomDeleted';
+  const isMissing = intent.case === 'send' && view.room(name) === undefined && parseRoom(name) !== undefined;
+  return isMissing && name !== 'general' ? 'roomMissing' : undefined;
 }
 
 /** Whether the result of `refusalOf` depends on the command's room. */

@@ -63,7 +63,15 @@ async function startGrp(): Promise<System> {
   const common = ['--role', 'kv,dfs', '--expect', '3', '--key-file', keyFile, ...seeds];
   const nodes = startNodes(
     folder,
-    ports.map((port) => [...common, '--name', `n${port}`, '--bind', `127.0.0.1:${port}`, '--data-dir', join(folder, `n${port}`)]),
+    ports.map((port) => [
+      ...common,
+      '--name',
+      `n${port}`,
+      '--bind',
+      `127.0.0.1:${port}`,
+      '--data-dir',
+      join(folder, `n${port}`),
+    ]),
   );
   const servers = ports.map((port) => `127.0.0.1:${port + 7}`);
   const statusOf = async (group: string): Promise<RaftStatusDocument> => {
@@ -71,7 +79,15 @@ async function startGrp(): Promise<System> {
     return client.get(`/v1/raft/status?group=${group}`);
   };
   const led = (group: string) =>
-    until(() => statusOf(group).then((status) => (status.leader ? status : undefined), () => undefined), 'a leader', 300_000);
+    until(
+      () =>
+        statusOf(group).then(
+          (status) => (status.leader ? status : undefined),
+          () => undefined,
+        ),
+      'a leader',
+      300_000,
+    );
   return {
     ...nodes,
     kv: connectKv({ servers, keyFile, logger: silentLogger }),
@@ -136,7 +152,14 @@ async function measure(start: () => Promise<System>) {
     const frozen: number[] = [];
     while (frozen.length < Number(values.pauses)) frozen.push(await pauseAfter(system, 'SIGSTOP'));
     const frozenMs = percentile(frozen, 0.5);
-    return { firstPutSeconds, puts: puts.length, done, elections, frozenMs, killedMs: await pauseAfter(system, 'SIGKILL') };
+    return {
+      firstPutSeconds,
+      puts: puts.length,
+      done,
+      elections,
+      frozenMs,
+      killedMs: await pauseAfter(system, 'SIGKILL'),
+    };
   } finally {
     await system.kv.close();
     await system.stop();

@@ -76,7 +76,9 @@ export class DerivedCertificates {
   #update(kept: ReadonlyMap<string, Derived>): void {
     const derive = this.#derive;
     if (derive === undefined) return;
-    if (kept.size === 0) this.#certified = [...loopbackHosts, hostname(), ...this.#addresses(), ...this.#hosts].filter(isCertifiable);
+    if (kept.size === 0) {
+      this.#certified = [...loopbackHosts, hostname(), ...this.#addresses(), ...this.#hosts].filter(isCertifiable);
+    }
     const issue = (authority: Authority): Derived => ({ authority, server: authority.issueServer(this.#certified) });
     const entries = this.#keyring
       .keys()

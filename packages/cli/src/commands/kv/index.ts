@@ -106,8 +106,9 @@ export const kvCommands = {
         throw kvError('KV_KEY_NOT_FOUND', { context: { key }, hint: 'See all keys with: grp kv ls' });
       }
       if (first === undefined) this.say('There are no such keys.');
-      for (const { key, value, bytes } of entries)
+      for (const { key, value, bytes } of entries) {
         this.print(prefix ? `${escapeName(key)} ${entryText(value)}` : bytes);
+      }
       return document('grp.kv.get/1', { entries: entries.map(entryFields) });
     },
   }),
