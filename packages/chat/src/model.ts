@@ -104,8 +104,8 @@ export interface Endings {
    */
   readonly privateRooms: Set<string>;
   /**
-   * The names whose most recently deleted room was public. A message recreates only these rooms, because the new room
-   * is public, and a deleted room that is in neither set may have been private.
+   * The names whose most recently deleted room was public. An invitation recreates only these rooms, because the new
+   * room is public, and a deleted room that is in neither set may have been private.
    */
   readonly publicRooms: Set<string>;
   /**

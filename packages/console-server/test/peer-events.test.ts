@@ -11,7 +11,7 @@ const address = '127.0.0.1:7946' as Address;
 /** Lets a node follow its own events, with the rarest pings that its settings allow. */
 function follow() {
   const clock = new ManualClock();
-  const link = { isCut: false };
+  const link = { isCut: false, dialled: [] as StreamHandlers[] };
   const streamTo = (other: () => StreamHandlers, own: () => StreamHandlers): ByteStream => ({
     peer: address,
     write(bytes) {
@@ -32,6 +32,7 @@ function follow() {
       return () => {};
     },
     dial(_, handlers) {
+      link.dialled.push(handlers);
       const [client, server] = [() => handlers, (): StreamHandlers => accepted];
       const accepted: StreamHandlers = accept?.(streamTo(client, server)) ?? {};
       return streamTo(server, client);
@@ -51,7 +52,7 @@ function follow() {
   const calls: string[] = [];
   const note = (call: string) => () => void calls.push(call);
   channel?.listen({ name: 'ann', address }, { opened: note('opened'), event: note('event'), closed: note('closed') });
-  return { clock, link, calls };
+  return { clock, link, calls, channel };
 }
 
 test('an idle stream stays open however rare the pings of the node are, and a broken one is closed', () => {
@@ -61,4 +62,18 @@ test('an idle stream stays open however rare the pings of the node are, and a br
   link.isCut = true;
   clock.advanceSync(61_000);
   expect(calls).toEqual(['opened', 'closed']);
+});
+
+test('a peer gets no further connection while one that has timed out is still opening', async () => {
+  const { clock, link, channel } = follow();
+  link.isCut = true;
+  const dialsAfterPoll = async (): Promise<number> => {
+    const response = channel?.ask({ name: 'ann', address }, '/v1/node/status', 800);
+    await clock.advance(800);
+    expect(await response).toMatchObject({ reach: 'silent' });
+    return link.dialled.length - 1; // the first is the stream of events
+  };
+  expect([await dialsAfterPoll(), await dialsAfterPoll()]).toEqual([1, 1]);
+  link.dialled[1]?.onOpen?.();
+  expect(await dialsAfterPoll()).toBe(2);
 });

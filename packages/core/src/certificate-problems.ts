@@ -6,7 +6,8 @@ import { defineErrors, type GrpError } from './errors.ts';
 /** Each problem, with a pattern for the words of OpenSSL and Node.js, and a hint for programs. */
 const problems = {
   untrusted: {
-    pattern: /self[- ]signed certificate|SELF_SIGNED|unable to (?:verify|get)|UNABLE_TO_(?:VERIFY|GET)/i,
+    pattern:
+      /self[- ]signed certificate|SELF_SIGNED|unable to (?:verify|get)|UNABLE_TO_(?:VERIFY|GET)|certificate (?:purpose|signature failure)|invalid CA certificate/i,
     hint: 'Give the client the current cluster key, or in tls.ca the CA that signed the certificate. "grp node ca" prints that of a cluster.',
   },
   expired: {
@@ -19,7 +20,7 @@ const problems = {
   },
   'client-refused': {
     pattern:
-      /certificate[ _]required|alert (?:handshake failure|bad certificate|unknown ca|number 42|number 48|number 116)/i,
+      /certificate[ _]required|alert (?:handshake failure|bad certificate|unknown ca|certificate expired|number (?:42|45|48|116))/i,
     hint: 'The server wants a certificate that it trusts from its clients. Pass one in tls.cert and tls.key.',
   },
 } as const;
@@ -34,7 +35,7 @@ export function certificateProblem(text: string): CertificateProblem | undefined
 const tlsError = defineErrors({
   TLS_REFUSED: {
     kind: 'unreachable',
-    traits: { isTransient: false },
+    traits: { isTransient: false, mayBeDone: true },
     message: 'No secure connection to a server is possible: $problem.',
     hint: 'Check the certificates, the CA and the cluster key.',
   },

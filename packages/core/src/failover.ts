@@ -109,7 +109,7 @@ export type FailoverInput =
 export interface GivenUp {
   readonly reason: 'unreachable' | 'no-quorum' | 'unknown';
   readonly problem: string;
-  /** Set if no server has responded, and `problem` is that of a certificate. */
+  /** Set if the handshake has failed over a certificate at every server. */
   readonly certificate?: CertificateProblem | undefined;
 }
 
@@ -146,8 +146,6 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   readonly #hopeless = new Set<string>();
   /** The servers whose last attempt has failed over a certificate. */
   readonly #distrusted = new Map<string, Setback>();
-  /** The servers whose last attempt was refused, and which can therefore be reached securely. */
-  readonly #refusing = new Set<string>();
   /** When to ask the next server: at the end of a pause, or when it is time to hedge. */
   #askAt: Millis | undefined;
   #isOver = false;
@@ -277,8 +275,6 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     if (setback.isLasting === true) this.#hopeless.add(server);
     if (setback.certificate === undefined) this.#distrusted.delete(server);
     else this.#distrusted.set(server, setback);
-    if (outcome === 'refused') this.#refusing.add(server);
-    else this.#refusing.delete(server);
     if (this.#isHopeless()) return this.#giveUp();
 
     // Ask the named leader after a refusal, or the next server after any other failure. If there is none, back off.
@@ -342,11 +338,16 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
       (silent === '' ? 'there is no server to ask' : `${silent} did not respond in time`);
     const defaultReason = isUnknown ? 'unknown' : this.#hasNoQuorum ? 'no-quorum' : 'unreachable';
     this.abandon(this.#now);
-    // A server that is down must not hide that the others cannot be trusted.
-    const [distrusted] = this.#distrusted.values();
-    const isDistrust = distrusted !== undefined && this.#refusing.size === 0 && silent === '' && reason === undefined;
-    const cause = isDistrust ? { problem: distrusted.problem, certificate: distrusted.certificate } : { problem };
-    this.#effects.push({ type: 'give-up', reason: reason ?? defaultReason, ...cause });
+    this.#effects.push({ type: 'give-up', reason: reason ?? defaultReason, ...this.#withDistrust(problem) });
+  }
+
+  /** Blames the certificates if they fail at all servers. Otherwise, a failed one is only mentioned beside `problem`. */
+  #withDistrust(problem: string): Pick<GivenUp, 'problem' | 'certificate'> {
+    const [first] = this.#distrusted.values();
+    if (first === undefined) return { problem };
+    const isEverywhere = this.#options.servers.all.every((server) => this.#distrusted.has(server));
+    if (isEverywhere) return { problem: first.problem, certificate: first.certificate };
+    return { problem: problem === first.problem ? problem : `${problem}, and ${first.problem}` };
   }
 }
 

@@ -8,18 +8,20 @@ const sequences =
   /(?:\u001B\[|\u009B)[\u0030-\u003F]*[\u0020-\u002F]*[\u0040-\u007E]?|(?:\u001B[\]PX^_]|[\u009D\u0090\u0098\u009E\u009F])[^\u0007\u001B\u009C]*(?:\u0007|\u001B\\|\u009C)?|\u001B[\u0020-\u002F]*[\u0030-\u007E]?/g;
 // Matches control characters (except tab and newline), line separators, lone surrogates, bidirectional controls, and
 // invisible characters that can hide text, such as zero-width spaces, tags and variation selectors. It does not match
-// U+FE0F, which gives an emoji its colour, or the two joiners, which are handled below.
+// U+FE0F, which gives an emoji its colour, a selector that chooses the form of a Chinese or Mongolian character, or the
+// two joiners, which are handled below.
 const invisible =
   // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
-  /[\u0000-\u0008\u000B-\u001F\u007F-\u009F\u2028\u2029\uFFF9-\uFFFB]|\p{Surrogate}|\p{Bidi_Control}|(?![\uFE0F\u200C\u200D])\p{Default_Ignorable_Code_Point}/gu;
+  /[\u0000-\u0008\u000B-\u001F\u007F-\u009F\u2028\u2029\uFFF9-\uFFFB]|\p{Surrogate}|\p{Bidi_Control}|(?![\uFE0F\u200C\u200D]|(?<=\p{Ideographic})[\uFE00-\uFE0E\u{E0100}-\u{E01EF}]|(?<=[\u1820-\u18AA])[\u180B-\u180F])\p{Default_Ignorable_Code_Point}/gu;
 
 // The zero-width joiner and non-joiner (U+200D and U+200C) are part of the spelling in these scripts, and the joiner
 // also combines several emoji into one. Anywhere else, they are "stray" and are removed.
 const scripts = 'Arab Syrc Mong Deva Beng Guru Gujr Orya Taml Telu Knda Mlym Sinh Khmr Mymr'.split(' ');
 const letter = `[[\\p{L}\\p{M}]&&[${scripts.map((script) => `\\p{scx=${script}}`).join('')}]]`;
 const pictograph = String.raw`\p{Extended_Pictographic}`;
-// Matches a joiner or non-joiner, unless it is between two such letters, or is a joiner between two emoji.
-const strayJoinerSource = String.raw`[\u200C\u200D](?<!${letter}.(?=${letter}))(?<!(?:${pictograph}\uFE0F?|\p{Emoji_Modifier})\u200D(?=${pictograph}))`;
+// Matches a joiner or non-joiner, unless it is between two such letters, or is a joiner between two emoji or at the
+// end of a Malayalam word.
+const strayJoinerSource = String.raw`[\u200C\u200D](?<!${letter}.(?=${letter}))(?<!(?:${pictograph}\uFE0F?|\p{Emoji_Modifier})\u200D(?=${pictograph}))(?<!\u0D4D\u200D)`;
 /** Compiled on first use, because compiling it takes milliseconds. */
 let compiledStrayJoiner: RegExp | undefined;
 const strayJoiner = (): RegExp => (compiledStrayJoiner ??= new RegExp(strayJoinerSource, 'gv'));
@@ -73,5 +75,5 @@ export function escapeText(text: string): string {
  * backslash is escaped where it would read as an escape.
  */
 export function escapeName(name: string): string {
-  return escapeText(name.replaceAll(/[\t\n]|\\(?=u[\da-f]{4})/g, escaped));
+  return escapeText(name.replaceAll(/[\t\n]| $|\\(?=u[\da-f]{4})/g, escaped));
 }

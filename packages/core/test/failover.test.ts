@@ -171,7 +171,7 @@ describe('the failover policy', () => {
   test.each<[readonly string[], number, string | undefined]>([
     [[a, b, c], Infinity, 'untrusted'],
     [[a, b], Infinity, 'goes on'],
-    [[a], 10, 'untrusted'],
+    [[a], 10, undefined],
     [[], 10, undefined],
   ])('if certificates fail at %j with the deadline %d, the result is: %s', (distrusted, deadline, result) => {
     const servers = new FailoverServers({ servers: given, random });

@@ -50,8 +50,8 @@ test('a body whose client has left during the wait keeps no room', async () => {
 });
 
 function response() {
-  const raw = Object.assign(new EventEmitter(), { closed: false, setTimeout() {}, destroy: () => raw.emit('close') });
-  return raw;
+  const socket = Object.assign(new EventEmitter(), { destroyed: false });
+  return Object.assign(new EventEmitter(), { closed: false, req: { socket }, setTimeout() {}, destroy() {} });
 }
 
 test('a large response is built when the one before it has been read, and a small one does not wait', async () => {
@@ -66,7 +66,7 @@ test('a large response is built when the one before it has been read, and a smal
   await settle();
   expect(built).toEqual([9_000_000, smallResponseBytes]);
 
-  first.raw.destroy();
+  for (const closing of [first.raw.req.socket, first.raw]) closing.emit('close');
   await settle();
   expect([built.at(-1), allowance.usedBytes]).toEqual([2_500_000, 2_500_000]);
   const outcome = third.done.catch(String);

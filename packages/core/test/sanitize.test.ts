@@ -63,6 +63,7 @@ const harmless: readonly (readonly [what: string, text: string])[] = [
   ['Chinese, Japanese, Korean', '漢字かなカナ한글'],
   ['right-to-left scripts', 'שלום عليكم'],
   ['Indic and Thai', 'नमस्ते สวัสดี'],
+  ['chosen forms', '葛\u{E0100}城 അവന്\u200D ᠬᠠᠷ\u180Eᠠ'],
   ['emoji', '🎉👍🏽🇨🇿'],
   ['emoji with its colour', '❤️ ✅'],
   ['letters beyond the first plane', '𝔊𝔯𝔭 𠮷'],
@@ -181,6 +182,7 @@ describe('a name in a listing', () => {
   ])('stays as it is: %s', (_, name) => expect(escapeName(name)).toBe(name));
 
   test('shows what cannot be seen', () => {
+    expect(escapeName('a b ')).toBe(String.raw`a b\u0020`);
     expect(escapeName('\uFEFFann\r\n\u001B[2J')).toBe(String.raw`\ufeffann\u000d\u000a\u001b[2J`);
   });
 

@@ -1,6 +1,7 @@
 // Limits the time and the memory that bodies take while Fastify buffers them. The requests of routes with
 // `config: { streams: true }` are exempt, because they buffer little and may take arbitrarily long.
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import type { Clock } from '@grp/core';
 import {
@@ -53,12 +54,15 @@ export function limitBodies(app: FastifyInstance, { clock, timeoutMs, allowance 
   });
 }
 
-/** Refuses a GET whose large JSON finds no room. It has been built by then, but it is not kept for a slow client. */
+/**
+ * Refuses a GET whose large JSON finds no room. It has been built by then, but it is not kept for a slow client.
+ * Monitoring is exempt, and so are the node's requests to itself, which have no real socket.
+ */
 export function limitResponses(app: FastifyInstance, allowance: RequestAllowance): void {
-  app.addHook('onSend', ({ method }, reply, payload, done) => {
-    const fits =
-      method !== 'GET' || typeof payload !== 'string' || new ResponseRoom(allowance, reply.raw).take(payload.length);
-    return fits ? done(null, payload) : done(busyError());
+  app.addHook('onSend', (request, reply, payload, done) => {
+    const isLimited = request.method === 'GET' && typeof payload === 'string' && request.socket instanceof Socket;
+    if (!isLimited || request.routeOptions.config.right === 'metrics') return done(null, payload);
+    return new ResponseRoom(allowance, reply.raw).take(payload.length) ? done(null, payload) : done(busyError());
   });
 }
 

@@ -7,7 +7,7 @@
 import { bytesOf, keyOf, onlyKey, rangeOf, sortOrders, sortTargets } from './bytes.ts';
 import { kvError } from './errors.ts';
 import type { KeyValue, RangeResponse, RangeRequest, TxnResponse } from './messages.ts';
-import { sizeOf, type Store, type StoredVersion, type Version } from './store.ts';
+import { sizeOf, versionBytes, type Store, type StoredVersion, type Version } from './store.ts';
 
 /** Is told the size of a response before that is built, and throws if there is no memory for it. */
 export type MustFit = (bytes: number) => void;
@@ -89,13 +89,13 @@ export function bytesOfResponse(store: Store, request: RangeRequest, isChanged: 
   return select(unchanged(), request, Infinity).bytes;
 }
 
-/** Returns the bytes of the keys and values that the reads of a transaction have returned. */
+/** Returns the size of what the reads of a transaction have returned, counted as for a range. */
 export function bytesOfTxnResponse({ responses }: TxnResponse): number {
   let bytes = 0;
   for (const { response } of responses) {
     if (response.case === 'responseTxn') bytes += bytesOfTxnResponse(response.value);
     if (response.case !== 'responseRange') continue;
-    for (const { key, value } of response.value.kvs) bytes += key.length + value.length;
+    for (const { key, value } of response.value.kvs) bytes += key.length + value.length + versionBytes;
   }
   return bytes;
 }

@@ -59,7 +59,7 @@ import { LeaseKeeper } from './lease-keeper.ts';
 import { LeaseReleaser } from './lease-releaser.ts';
 import { newLeaseId } from './leases.ts';
 import type { Command } from './log-messages.ts';
-import { bytesOfTxnResponse, keyValueOf, readRange, type MustFit } from './reads.ts';
+import { bytesOfResponse, bytesOfTxnResponse, keyValueOf, readRange, type MustFit } from './reads.ts';
 import { RetryingLog } from './retrying-log.ts';
 import { kvServiceConfig, type KvServiceConfig } from './config.ts';
 import { sizeOf, type Store, type Version } from './store.ts';
@@ -226,6 +226,9 @@ export class KvService implements KvBackend {
       const read = await this.mayReadTxn(asked.value, { signal, timeoutMs });
       return (await (whenFits?.(read) ?? read())) as Carried<Request>;
     }
+    // The replica builds the response of a write when it applies it, so the room must be there before it is proposed.
+    if (asked.case === 'txn' && whenFits !== undefined)
+      await whenFits((mustFit) => mustFit(this.#bytesRead(asked.value)));
     if (this.#renewsRetiredLease(asked)) {
       return { revision: this.revision, value: { ID: asked.value.ID, TTL: 0n } } as Carried<Request>;
     }
@@ -241,6 +244,12 @@ export class KvService implements KvBackend {
       ? await this.#retryingLog.propose(command, options, { hasCallersId: requestId !== undefined })
       : await this.#batcher.add(command, hasLongResult(request));
     return unwrapResult(bytes);
+  }
+
+  /** Estimates what a transaction returns, from what the reads in both its branches would find now. */
+  #bytesRead(txn: TxnRequest): number {
+    const reads = operationsOf(txn).flatMap(({ request }) => (request.case === 'requestRange' ? [request.value] : []));
+    return reads.reduce((sum, read) => sum + bytesOfResponse(this.store, { ...read, revision: 0n }, () => false), 0);
   }
 
   /**

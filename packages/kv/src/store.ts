@@ -45,7 +45,7 @@ export interface Version {
  * The overhead that `sizeOf` adds for each version. It is part of the log's format: with a different value, replicas
  * would disagree about when the store is full and when the history is compacted.
  */
-const versionBytes = 200;
+export const versionBytes = 200;
 /**
  * The heap overhead of a version, and the additional overhead if its value is a `Uint8Array` instead of a string. Both
  * were measured with Node.js 24.

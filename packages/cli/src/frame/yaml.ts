@@ -5,7 +5,7 @@ import { isRecord } from '@grp/core/internal';
 const plainNull = /^(?:null|Null|NULL|~|)$/;
 
 /** Text that was copied from a web page often has these spaces, which YAML treats like letters. */
-export const noBreakSpace = /[\u00A0\u202F]/;
+export const noBreakSpace = /[\u00A0\u2007\u202F]/;
 
 /** The line of a file's first problem, and whether quoting the value on that line might fix it. */
 export interface ProblemPlace {

@@ -118,6 +118,8 @@ const exchangeMs = 10_000;
 /** The status of a request that was meant for a different node or cluster. */
 export const misdirected = 421;
 const responseBytesMax = 2 * 1_048_576;
+/** A lost connection request is soon repeated, but a node that has accepted one may be slow with its handshake. */
+const dialLimits = { timeoutMs: 2_000, handshakeMs: 15_000 };
 /** How often the server of an event stream sends a keep-alive ping. The hub's own pings can be set to be far rarer. */
 const pingMs = 15_000;
 /** An event stream that is idle for this long is closed, because the node or the connection has failed. */
@@ -169,11 +171,13 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
   const [dialPort] = ports;
   if (dialPort === undefined) return undefined;
 
+  /** The peers with a stream that has timed out before it opened. Another handshake would only add to their load. */
+  const late = new Set<string>();
   const dial = ({ name: node, address }: Peer, path: string, handlers: StreamHandlers): ByteStream => {
     // With a cluster key, the handshake authenticates this node. Without one, prove that we know the token, if any.
     const secret = keyring === undefined ? token() : undefined;
     const proof = secret && provePeer(secret, { method: 'GET', path, node }, clock.wallMs());
-    const stream = dialPort.dial(address, handlers);
+    const stream = dialPort.dial(address, handlers, dialLimits);
     stream.write(Buffer.from(`${JSON.stringify({ node, label, path, proof }).padEnd(requestBytesMin)}\n`));
     return stream;
   };
@@ -181,16 +185,28 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
   return {
     ask: (peer, path, timeoutMs) =>
       new Promise((resolve) => {
+        if (late.has(peer.address)) return resolve(failureOf('timeout'));
         const pieces: Uint8Array[] = [];
         let size = 0;
+        let phase: 'opening' | 'late' | 'open' | 'closed' = 'opening';
         const giveUp = (response: PeerResponse): void => {
           resolve(response);
           stream.abort();
         };
+        const timeOut = (): void => {
+          if (phase !== 'opening') return giveUp(failureOf('timeout'));
+          phase = 'late';
+          late.add(peer.address);
+          resolve(failureOf('timeout'));
+        };
         // If this process was busy, the timer may fire although the response has already arrived. `setImmediate` lets
         // the event loop read it first.
-        const cancel = clock.wakeAt(clock.now() + timeoutMs, () => setImmediate(giveUp, failureOf('timeout')));
+        const cancel = clock.wakeAt(clock.now() + timeoutMs, () => setImmediate(timeOut));
         const stream = dial(peer, path, {
+          onOpen() {
+            if (phase === 'late') stream.abort();
+            else phase = 'open';
+          },
           onData(bytes) {
             size += bytes.length;
             if (size > responseBytesMax) giveUp({ reach: 'failed', reason: 'too long a response' });
@@ -202,6 +218,8 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
           },
           onClose(reason) {
             cancel();
+            if (phase === 'late') late.delete(peer.address);
+            phase = 'closed';
             resolve(refusing.has(peer.address) ? otherKey : failureOf(reason));
           },
         });

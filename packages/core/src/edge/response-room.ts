@@ -7,11 +7,17 @@ export const smallResponseBytes = 131_072;
 /** A client that reads nothing of a large response for this long is disconnected, because others need the room. */
 const unreadMs: Millis = 30_000;
 
+interface Closing {
+  on(event: 'close', listener: () => void): unknown;
+  off(event: 'close', listener: () => void): unknown;
+}
+
 /** The part of `http.ServerResponse` that is needed here. */
-interface Response {
+interface Response extends Closing {
   readonly closed: boolean;
-  once(event: 'close', listener: () => void): unknown;
-  setTimeout(ms: number, listener: () => void): unknown;
+  readonly req: { readonly socket: Closing & { readonly destroyed: boolean } };
+  prependOnceListener(event: 'finish', listener: () => void): unknown;
+  setTimeout(ms: number, listener?: () => void): unknown;
   destroy(): unknown;
 }
 
@@ -36,11 +42,11 @@ export class ResponseRoom {
     this.#response = response;
   }
 
-  /** Takes room for a response of this size, unless that would mean waiting. */
+  /** Takes room for a response of this size if there is enough, even ahead of those that wait. */
   take(bytes: number): boolean {
     if (bytes <= smallResponseBytes) return true;
     const charged = this.#charged(bytes);
-    if (this.#allowance.hasWaiters || !this.#allowance.take(charged)) return false;
+    if (!this.#allowance.take(charged)) return false;
     this.#hold(charged);
     return true;
   }
@@ -52,16 +58,21 @@ export class ResponseRoom {
   async build<Value>(build: Build<Value>, clock: Clock, busyError: () => Error): Promise<Value> {
     try {
       return build((bytes) => {
-        if (!this.take(bytes)) throw new NoRoom(bytes);
+        const mustQueue = bytes > smallResponseBytes && this.#allowance.hasWaiters;
+        if (mustQueue || !this.take(bytes)) throw new NoRoom(bytes);
       });
     } catch (cause) {
       if (!(cause instanceof NoRoom)) throw cause;
       const charged = this.#charged(cause.bytes);
       if (!(await this.#allowance.reserve(charged, clock))) throw busyError();
       this.#hold(charged);
-      if (this.#response.closed) throw busyError();
+      if (this.#isGone) throw busyError();
       return build(() => {});
     }
+  }
+
+  get #isGone(): boolean {
+    return this.#response.closed || this.#response.req.socket.destroyed;
   }
 
   /** A quarter is left free, because the body of the same request may be holding it. */
@@ -71,8 +82,16 @@ export class ResponseRoom {
 
   #hold(bytes: number): void {
     const response = this.#response;
-    if (response.closed) return this.#allowance.free(bytes);
-    response.once('close', () => this.#allowance.free(bytes));
+    if (this.#isGone) return this.#allowance.free(bytes);
+    // Node.js 20 does not close a pipelined response when its socket closes.
+    const owners = [response, response.req.socket];
+    const free = (): void => {
+      for (const owner of owners) owner.off('close', free);
+      this.#allowance.free(bytes);
+      bytes = 0; // an event that is being emitted still calls a listener that was removed
+    };
+    for (const owner of owners) owner.on('close', free);
     response.setTimeout(unreadMs, () => void response.destroy());
+    response.prependOnceListener('finish', () => void response.setTimeout(0));
   }
 }

@@ -119,11 +119,7 @@ export class ClientPorts implements Clients {
             clock: this.#clock,
             refused,
             report: this.#report,
-            admits: (socket) => {
-              const isAdmitted = this.#admitOrClose(name, socket);
-              if (isAdmitted) derived?.reachedAt(unmappedAddress(socket.localAddress));
-              return isAdmitted;
-            },
+            admits: (socket) => this.#admitOrClose(name, socket),
           },
         );
         this.#openPorts.set(port, how);
@@ -180,7 +176,7 @@ export class ClientPorts implements Clients {
 
   /** Prepares the client ports that are not opened through `listener`: their certificates, and `allowClients`. */
   async start(): Promise<void> {
-    if (this.#options.given.allowClients !== undefined) subscribe(acceptChannel, this.#onAccepted);
+    if ((this.#options.given.allowClients ?? this.#derived) !== undefined) subscribe(acceptChannel, this.#onAccepted);
     if ([...this.#options.ports.values()].some(isForClients)) await this.#derived?.load();
   }
 
@@ -250,7 +246,10 @@ export class ClientPorts implements Clients {
   #admitOrClose(name: string, socket: Socket): boolean {
     const { remoteAddress } = socket;
     const address = unmappedAddress(remoteAddress);
-    if (remoteAddress !== undefined && (this.#allowed.has(address) || isLoopback(address))) return true;
+    if (remoteAddress !== undefined && (this.#allowed.has(address) || isLoopback(address))) {
+      this.#derived?.reachedAt(unmappedAddress(socket.localAddress));
+      return true;
+    }
     // A socket without an address has already been closed by the client, which is not a refusal.
     if (remoteAddress !== undefined) this.#refusals.note({ port: name, address, reason: 'network' });
     socket.destroy();

@@ -353,7 +353,7 @@ async function loseWhenDeleted(client: Client, lock: KvLock, lease: KvLease, fro
       if (!hasKey || (await watchFrom(revision + 1)) === true) break;
     } catch (cause) {
       // Keep trying during an outage. If it lasts, the renewals fail too, and the lease ends the lock.
-      if (codeOf(cause) !== 'KV_UNAVAILABLE') return lease.lose(cause);
+      if (codeOf(cause) !== 'KV_UNAVAILABLE' && codeOf(cause) !== 'TLS_REFUSED') return lease.lose(cause);
       await pause();
     }
   }

@@ -33,8 +33,8 @@ const meant = { servers: 'endpoints', hosts: 'endpoints', username: 'user', cred
  * Creates a client for a cluster of etcd 3.4 or later, with the same `Kv` API as `openKv` and `connectKv`. Requires the
  * package `@grpc/grpc-js`.
  *
- * The client connects at its first request. That request fails with KV_UNAVAILABLE if no server can be reached, or with
- * KV_DENIED if etcd rejects the login.
+ * The client connects at its first request. That request fails with KV_UNAVAILABLE if no server can be reached, with
+ * TLS_REFUSED if none can be verified, or with KV_DENIED if etcd rejects the login.
  * @throws GrpError KV_OPTION_INVALID; SECRET_UNENCRYPTED for a password and an endpoint beyond loopback without TLS
  * @example
  * await using kv = connectEtcd({ endpoints: ['https://etcd1:2379'], tls: { ca }, user: 'app', password });

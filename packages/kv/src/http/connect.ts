@@ -78,7 +78,8 @@ const checks: OptionChecks<KvClientOptions> = {
 /**
  * Creates a client for a key-value store that runs on other nodes. The client fails over between them automatically.
  *
- * It connects at its first request, which fails with KV_UNAVAILABLE if no server can be reached.
+ * It connects at its first request, which fails with KV_UNAVAILABLE if no server can be reached, or with
+ * TLS_REFUSED if none can be verified.
  * @throws GrpError KV_OPTION_INVALID; SECRET_UNENCRYPTED for a token and a server beyond loopback without `tls`
  */
 export function connectKv(given: KvClientOptions): Kv {

@@ -230,7 +230,7 @@ async function readingStart(
   return after > read ? { after, leftOutFrom: read + 1 } : { after: read };
 }
 
-/** Tells the user which account they write as, and warns if their first message would create a public room. */
+/** Tells the user which account they write as, and warns if the room does not exist. */
 async function greet(
   grp: ChatCommand,
   client: ChatClient,

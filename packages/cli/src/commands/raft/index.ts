@@ -28,7 +28,7 @@
 // - `onlyPrints`: whether it may exit when stdout is closed.
 import { createInterface } from 'node:readline/promises';
 import { sanitizeText } from '@grp/core';
-import { nodeOfServer, defined, exitCodes, shellWord, filesGroup, roleOfGroup } from '@grp/core/internal';
+import { nodeOfServer, defined, escapeName, exitCodes, shellWord, filesGroup, roleOfGroup } from '@grp/core/internal';
 import { bytesText, raftApi, raftStatusText } from '@grp/host/api';
 import type { SurvivorFacts, LoggedEntry } from '@grp/node/internal';
 import { invocation, cliError, usageError } from '../../frame/errors.ts';
@@ -318,7 +318,7 @@ function forkText(groups: readonly string[], label: string, lackedFiles: readonl
   return [
     `${forked} This server is the only voter. Start it with ${flag}${replicasFlag}, and without the --join of the original.`,
     ...(lackedFiles.length === 0 ? [] : [`This copy lacks content of ${lackedFiles.length} files (--json lists all):`]),
-    ...lackedFiles.slice(0, lackedFilesShownMax).map((name) => `  ${sanitizeText(name)}`),
+    ...lackedFiles.slice(0, lackedFilesShownMax).map((name) => `  ${escapeName(name)}`),
   ].join('\n');
 }
 
