@@ -67,6 +67,7 @@ export function signCertificate(
   const serialNumber = encode('integer', Uint8Array.of(1), randomBytes(15));
   // Certificates are valid at all times, so that neither a long uptime nor a wrong clock can stop a cluster. An expiry
   // would protect nothing, because a key holder can always issue a new certificate. Removing the key revokes them all.
+  // Apple accepts such a long validity only if it begins before July 2019.
   const validity = sequence(
     encode('utcTime', Buffer.from('700101000000Z')),
     encode('generalizedTime', Buffer.from('99991231235959Z')),

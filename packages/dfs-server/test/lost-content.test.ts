@@ -55,7 +55,9 @@ test('a check names corrupt last replicas, and does not say that each version ha
   const unrepairable = ['a\u001B[2J', '/s3/part/7/00001'].map((name) => ({ name, version: 4 }));
   const state = { idle: true, checked: [{ node: 'n1', unrepairable }], servers: [], copyBytesDone: 0 };
   const text = repairText(state as never, { table: () => '' } as never);
-  expect(text).toMatch(/^The last replica.*\nCORRUPT a, version 4\n.*part of an S3 object[^]*--keep 1[^]*dfs export/);
+  expect(text).toMatch(
+    /^The last replica.*\nCORRUPT a\\u001b\[2J, version 4\n.*part of an S3 object[^]*--keep 1[^]*dfs export/,
+  );
   expect(text).not.toContain('Idle');
 });
 
