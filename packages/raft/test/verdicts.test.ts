@@ -91,9 +91,11 @@ test.each([
   const obstacle = async () => (await operator.judgementOf(name))?.obstacleTo(name);
   expect(await obstacle()).toMatchObject({ isUnknown: true });
   operator.world.network.heal();
-  await operator.world.run(3_500);
+  await operator.world.run(3_000);
   expect(operator.configuration?.learners).toHaveLength(expected.learnerCount);
-  expect([operator.platform.host(name).status()?.leader, await obstacle()]).toEqual([expected.leader, undefined]);
+  // A server that nobody adds reopens its log from time to time, and knows no verdict meanwhile.
+  await operator.untilSafe(name);
+  expect(operator.platform.host(name).status()?.leader).toEqual(expected.leader);
 });
 
 test('no server relies on a replica that differs', async () => {
