@@ -157,6 +157,7 @@ test.skipIf(python === undefined)(
     expect([await bob.ended, bob.screen()]).toEqual([3, expect.stringContaining('This room was deleted')]);
 
     // A pipe without a reader ends after its last line.
+    await grp('chat', 'join', 'new', ...where);
     const piped = spawn(process.execPath, [...cliEntry(), 'chat', 'watch', 'new', '--talk', ...where]);
     onTestFinished(() => void piped.kill());
     piped.stdout.destroy();

@@ -357,7 +357,7 @@ test('passwords do not cross a network in plain text', async () => {
   const proxied = { ...options, web: '0.0.0.0:0', webBehindProxy: true, webProxies: ['10.0.0.5'] };
   await expect(createNode(proxied)).rejects.toMatchObject({ code: 'PORT_UNPROTECTED' });
   const behind = await createNode({ ...proxied, keys: [new Uint8Array(32)] });
-  const response = await fetch(`${behind.status().web}/api/session`, { method: 'DELETE' });
+  const response = await fetch(`http://127.0.0.1:${behind.status().ports.web}/api/session`, { method: 'DELETE' });
   expect(response.headers.get('set-cookie')).toMatch(/; Secure$/);
   await behind.stop();
 });

@@ -94,7 +94,7 @@ test.each([
   await operator.world.run(3_000);
   expect(operator.configuration?.learners).toHaveLength(expected.learnerCount);
   // A server that nobody adds reopens its log from time to time, and knows no verdict meanwhile.
-  await operator.untilSafe(name);
+  for (let asked = 0; (await obstacle()) !== undefined; asked++) expect(asked).toBeLessThan(100);
   expect(operator.platform.host(name).status()?.leader).toEqual(expected.leader);
 });
 

@@ -96,7 +96,7 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
       const problem = facts === undefined ? 'it has other data' : `it has the group ${facts.group}`;
       throw raftError('RAFT_BACKUP_UNFIT', { context: { file, group, problem } });
     }
-    const { kind: _kind, ...restored } = facts;
+    const { kind: _kind, ancestry, ...restored } = facts;
 
     await withFolder(checked, async (folder) => {
       await ownRecord(folder, checked); // only a check: throws if the directory belongs to another server or group
@@ -108,7 +108,7 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
       if (isDatabase(checked.stateMachine) && checked.stateMachine.appliedIndex) await folder.unfinished.write(true);
       // Clients may have seen higher indexes than the backup has, so skip ahead to avoid reusing them.
       const position = { index: indexAfterLoss(facts.index, systemClock().wallMs()), term: facts.term };
-      await restoreInto(folder, { id, address: servers[id], position, content: readContent(parts) }, facts.ancestry);
+      await restoreInto(folder, { id, address: servers[id], position, content: readContent(parts) }, ancestry);
     });
     return restored;
   } finally {
