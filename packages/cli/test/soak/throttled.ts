@@ -52,7 +52,8 @@ function throttle(pids: readonly number[], share: number): () => void {
   }, 4);
   return () => {
     for (const timer of [refill, check]) clearInterval(timer);
-    for (const pid of pids) process.kill(pid, 'SIGCONT');
+    for (const pid of limits.keys()) process.kill(pid, 'SIGCONT');
+    limits.clear();
   };
 }
 
@@ -91,7 +92,7 @@ async function startGrp(): Promise<System> {
   return {
     ...nodes,
     kv: connectKv({ servers, keyFile, logger: silentLogger }),
-    terms: () => Promise.all(['kv', 'dfs'].map(async (group) => (await led(group)).term)),
+    terms: () => Promise.all(['kv', 'dfs-meta'].map(async (group) => (await led(group)).term)),
     async leaderPid() {
       const { leader } = await led('kv');
       return nodes.pids[ports.findIndex((port) => leader?.startsWith(`n${port}`))] as number;
@@ -161,6 +162,7 @@ async function measure(start: () => Promise<System>) {
       killedMs: await pauseAfter(system, 'SIGKILL'),
     };
   } finally {
+    release();
     await system.kv.close();
     await system.stop();
   }

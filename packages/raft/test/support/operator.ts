@@ -596,6 +596,19 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
   },
 };
 
+/**
+ * Whether a voter with a torn last write waits for a voter whose host is lost. No safe rule can elect a leader then
+ * (docs/guarantees.md), because only the lost host could say whether the torn entries were committed.
+ */
+function awaitsLostVoter({ platform, nodes }: Operator): boolean {
+  const statuses = platform.running.flatMap((name) => platform.host(name).status() ?? []);
+  const isLost = (id: string): boolean => !nodes.includes(id.replace(/\..*/, ''));
+  const waits = statuses.some(
+    ({ id, isRecovering, configuration: { voters } }) => isRecovering && voters.includes(id) && voters.some(isLost),
+  );
+  return waits && statuses.every(({ role }) => role !== 'leader');
+}
+
 /** One seed: a cluster is founded, some things are done to it, and the result is judged. */
 export async function playOperator(
   seed: number,
@@ -615,7 +628,9 @@ export async function playOperator(
     }
     await operator.judge();
   } catch (cause) {
-    operator.violate('progress', `after ${Object.keys(operator.counts).join(', ')}: ${String(cause)}`);
+    if (operator.counts['power cut'] !== undefined && awaitsLostVoter(operator))
+      operator.counts['torn beside a lost voter'] = 1;
+    else operator.violate('progress', `after ${Object.keys(operator.counts).join(', ')}: ${String(cause)}`);
   }
   for (const fault of operator.platform.faults) operator.violate('one group', fault);
   return { traceHash: operator.world.traceHash(), violations: operator.violations, counts: operator.counts };
