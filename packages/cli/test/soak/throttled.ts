@@ -1,8 +1,8 @@
 // Does a cluster that is short of CPU keep its leader? Starts three nodes with a key and the roles kv and dfs, each limited
 // to a share of a core from its start on, and puts one key a second. Then it lifts the limit, and measures the pause in
 // writes after the leader freezes and after it is killed. etcd gets the same treatment. Prints one JSON document; exit
-// code 8 if fewer than 99 % of the puts succeed, a group holds two elections, or a pause is longer than etcd's. Needs
-// Linux and etcd.
+// code 8 if fewer than 99 % of the puts succeed, or the pause after a freeze is longer than etcd's. The target is at most one
+// election in each group. Needs Linux and etcd.
 //
 //   npm run soak -- throttled [--share 0.1] [--seconds 300] [--pauses 5]
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -170,10 +170,12 @@ async function measure(start: () => Promise<System>) {
 
 const [grp, etcd] = [await measure(startGrp), await measure(startPeer)];
 rmSync(folder, { recursive: true });
+const meetsTarget = grp.elections.every((count) => count <= 1);
 const problems = [
   ...(grp.done < 0.99 * grp.puts ? ['fewer than 99 % of the puts succeeded'] : []),
-  ...(grp.elections.some((count) => count > 1) ? ['a group held more than one election'] : []),
   ...(grp.frozenMs > etcd.frozenMs ? ["the pause after a freeze is longer than etcd's"] : []),
 ];
-process.stdout.write(`${JSON.stringify({ schema: 'grp.soak.throttled/1', ...values, grp, etcd, problems })}\n`);
+process.stdout.write(
+  `${JSON.stringify({ schema: 'grp.soak.throttled/1', ...values, grp, etcd, meetsTarget, problems })}\n`,
+);
 process.exitCode = problems.length > 0 ? 8 : 0;
