@@ -70,7 +70,8 @@ const redialMs = 5_000;
 const redialDoublingsMax = 8;
 /** If a stream has lasted this long, the backoff starts again from `redialMs`. */
 const steadyMs = 60_000;
-const dialTimeoutMs = 3_000;
+/** A peer that has accepted the connection may be short of CPU, and another dial would only slow its handshake down. */
+const dialLimits = { timeoutMs: 3_000, handshakeMs: 15_000 };
 /** Limits the outgoing streams, because each needs a file descriptor. Further peers get datagrams. */
 const sendersMax = 64;
 /** The most incoming streams that are remembered while their ticket is outstanding. The oldest is dropped first. */
@@ -292,7 +293,7 @@ class Sender {
         onClose();
       },
     };
-    this.#stream = options.streams.dial(peer, handlers, { timeoutMs: dialTimeoutMs });
+    this.#stream = options.streams.dial(peer, handlers, dialLimits);
     this.#stream.write(greeting);
   }
 
