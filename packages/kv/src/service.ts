@@ -227,8 +227,9 @@ export class KvService implements KvBackend {
       return (await (whenFits?.(read) ?? read())) as Carried<Request>;
     }
     // The replica builds the response of a write when it applies it, so the room must be there before it is proposed.
-    if (asked.case === 'txn' && whenFits !== undefined)
+    if (asked.case === 'txn' && whenFits !== undefined) {
       await whenFits((mustFit) => mustFit(this.#bytesRead(asked.value)));
+    }
     if (this.#renewsRetiredLease(asked)) {
       return { revision: this.revision, value: { ID: asked.value.ID, TTL: 0n } } as Carried<Request>;
     }

@@ -628,9 +628,9 @@ export async function playOperator(
     }
     await operator.judge();
   } catch (cause) {
-    if (operator.counts['power cut'] !== undefined && awaitsLostVoter(operator))
+    if (operator.counts['power cut'] !== undefined && awaitsLostVoter(operator)) {
       operator.counts['torn beside a lost voter'] = 1;
-    else operator.violate('progress', `after ${Object.keys(operator.counts).join(', ')}: ${String(cause)}`);
+    } else operator.violate('progress', `after ${Object.keys(operator.counts).join(', ')}: ${String(cause)}`);
   }
   for (const fault of operator.platform.faults) operator.violate('one group', fault);
   return { traceHash: operator.world.traceHash(), violations: operator.violations, counts: operator.counts };
