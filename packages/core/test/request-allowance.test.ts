@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { AdmittedBody } from '../src/edge/admitted-body.ts';
 import { RequestAllowance } from '../src/edge/request-allowance.ts';
 import { ResponseRoom, smallResponseBytes } from '../src/edge/response-room.ts';
@@ -72,4 +72,14 @@ test('a large response is built when the one before it has been read, and a smal
   const outcome = third.done.catch(String);
   await clock.advance(5_000);
   expect(await outcome).toBe('Error: busy');
+});
+
+test('a client that leaves a large response unread for 30 s is disconnected, and one that has read it is not', () => {
+  const raw = { setTimeout: vi.fn<(ms: number, listener?: () => void) => void>(), destroy: vi.fn<() => void>() };
+  const unread = Object.assign(response(), raw);
+  new ResponseRoom(new RequestAllowance(4_000_000), unread).take(1_000_000);
+  unread.emit('finish');
+  expect(raw.setTimeout.mock.calls.map(([ms]) => ms)).toEqual([30_000, 0]);
+  raw.setTimeout.mock.calls[0]?.[1]?.();
+  expect(raw.destroy).toHaveBeenCalledOnce();
 });

@@ -26,6 +26,7 @@ import { borrowedBytes, contentAt, type Content } from './bytes.ts';
 import type { PlainPut, StoredVersion } from './store.ts';
 import { isKvErrorCode, kvError } from './errors.ts';
 import { Answer, Command } from './log-messages.ts';
+import type { TxnRequest } from './messages.ts';
 import type { ResultBody } from './state.ts';
 import { bytesTag, isBytesTag, isVarintTag, varintTag } from './tags.ts';
 
@@ -387,6 +388,13 @@ export function isBatchOfClient(batch: Uint8Array): boolean {
 /** Returns a command's request id, or empty bytes if it has none. */
 export function requestIdOf(command: Uint8Array): Uint8Array {
   return hasRequestId(command) ? command.subarray(2, 2 + requestIdBytes) : command.subarray(0, 0);
+}
+
+/** Decodes a command of a batch if it is a transaction that does more than plain puts. */
+export function decodeTxnThatMayRead(command: Uint8Array): TxnRequest | undefined {
+  if (command[0] !== commandTags.txn || countPlainPuts(new ByteReader(command, 1).bytes()) > 0) return undefined;
+  const request = decodeCommand(command)?.request;
+  return request?.case === 'txn' ? request.value : undefined;
 }
 
 /** Whether a command or a batch only renews leases, so that it does no harm if it takes effect twice. */

@@ -59,7 +59,7 @@ import { LeaseKeeper } from './lease-keeper.ts';
 import { LeaseReleaser } from './lease-releaser.ts';
 import { newLeaseId } from './leases.ts';
 import type { Command } from './log-messages.ts';
-import { bytesOfResponse, bytesOfTxnResponse, keyValueOf, readRange, type MustFit } from './reads.ts';
+import { bytesOfRange, bytesOfTxnResponse, keyValueOf, readRange, type MustFit } from './reads.ts';
 import { RetryingLog } from './retrying-log.ts';
 import { kvServiceConfig, type KvServiceConfig } from './config.ts';
 import { sizeOf, type Store, type Version } from './store.ts';
@@ -226,10 +226,8 @@ export class KvService implements KvBackend {
       const read = await this.mayReadTxn(asked.value, { signal, timeoutMs });
       return (await (whenFits?.(read) ?? read())) as Carried<Request>;
     }
-    // The replica builds the response of a write when it applies it, so the room must be there before it is proposed.
-    if (asked.case === 'txn' && whenFits !== undefined) {
-      await whenFits((mustFit) => mustFit(this.#bytesRead(asked.value)));
-    }
+    const waiting = asked.case === 'txn' ? this.#roomForWrites([asked.value], options) : undefined;
+    if (waiting !== undefined) await waiting;
     if (this.#renewsRetiredLease(asked)) {
       return { revision: this.revision, value: { ID: asked.value.ID, TTL: 0n } } as Carried<Request>;
     }
@@ -247,23 +245,36 @@ export class KvService implements KvBackend {
     return unwrapResult(bytes);
   }
 
-  /** Estimates what a transaction returns, from what the reads in both its branches would find now. */
-  #bytesRead(txn: TxnRequest): number {
-    const reads = operationsOf(txn).flatMap(({ request }) => (request.case === 'requestRange' ? [request.value] : []));
-    return reads.reduce((sum, read) => sum + bytesOfResponse(this.store, { ...read, revision: 0n }, () => false), 0);
+  /**
+   * The replica builds the response of a write when it applies it, so a transaction that reads whole ranges waits for
+   * room before it is proposed. Returns undefined if there is nothing to wait for.
+   */
+  #roomForWrites(txns: readonly TxnRequest[], { whenFits }: ResponseOptions): Promise<void> | undefined {
+    const { store, config } = this.#machine.state;
+    let bytes = 0;
+    for (const { request } of txns.flatMap(operationsOf)) {
+      if (request.case !== 'requestRange' || bytes > config.answerBytesMax) continue;
+      const { key, rangeEnd, limit, countOnly } = request.value;
+      if (rangeEnd.length === 0 || limit === 1n || countOnly) continue;
+      bytes += bytesOfRange(store, { key, rangeEnd, revision: 0n }, config.answerBytesMax);
+    }
+    return bytes === 0 ? undefined : whenFits?.((mustFit) => mustFit(bytes));
   }
 
   /**
    * Executes a batch that a client has encoded with `encodeBatch`, and returns the encoded responses. The batch carries
    * the client's request id, so it can be sent again as with `execute`.
    */
-  async batch(commands: Uint8Array, options: WriteOptions = {}): Promise<Uint8Array> {
+  async batch(commands: Uint8Array, options: WriteOptions & ResponseOptions = {}): Promise<Uint8Array> {
     if (!codec.isBatchOfClient(commands)) {
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'its commands cannot be read' } });
     }
     // A small batch costs less to refuse in the log than the stand-in for a transaction would.
     const checked =
       commands.length > smallRequestBytes ? await this.#txnGuard.replaceOversized(commands, options) : commands;
+    const txns = (codec.commandsOfBatch(checked) ?? []).flatMap((command) => codec.decodeTxnThatMayRead(command) ?? []);
+    const waiting = this.#roomForWrites(txns, options);
+    if (waiting !== undefined) await waiting;
     return this.#retryingLog.propose(this.#withoutRetiredLeases(checked), options, { hasCallersId: true });
   }
 
