@@ -26,7 +26,7 @@ const otherPages = ['{CHANGELOG,CONTRIBUTING}.md', 'docs/{adr,ARCHITECTURE.md,de
 const commandTests = [
   'packages/cli/test/readme.test.ts',
   'packages/cli/test/{manual-configs,operations-page,s3-any-node,system-pages,tutorials}.e2e.test.ts',
-  'scripts/test/{first-steps,service-tests}.e2e.test.ts',
+  'scripts/test/first-steps.e2e.test.ts',
 ];
 const programsAtOnce = 3;
 const programSeconds = 180;

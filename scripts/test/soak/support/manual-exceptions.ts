@@ -16,7 +16,15 @@ export interface ManualException {
   readonly step: string;
 }
 
-export const manualExceptions: readonly ManualException[] = [];
+export const manualExceptions: readonly ManualException[] = [
+  {
+    file: 'docs/systems/chat.md',
+    before: "await client.send('builds',",
+    after: "await client.join('builds');\nawait client.send('builds',",
+    reason: 'A typo in the name of a private room no longer publishes the message.',
+    step: 'let it call `join(room)` or run `grp chat join ROOM` first',
+  },
+];
 
 /**
  * Returns the text of the exception's file after the edit.

@@ -32,7 +32,11 @@ export const fragments: readonly Fragment[] = [
       if (value !== 'blue') throw new Error(value);
       ${terminate}`,
   },
-  { page: 'docs/service.md', marker: /from 'vitest'/, run: { never: 'service-tests.e2e.test.ts runs it' } },
+  {
+    page: 'docs/service.md',
+    marker: /from 'vitest'/,
+    run: { never: "it needs vitest; service-tests.e2e.test.ts runs today's version" },
+  },
   { page: 'docs/service.md', marker: /connectEtcd/, run: { never: 'it needs etcd with TLS' } },
   { page: 'docs/service.md', marker: /serveKvThread/, run: { never: "it is a bundle's entry for the store's thread" } },
   { page: 'docs/details/service.md', marker: /serveKvThread/, run: { never: 'it is such an entry, too' } },
