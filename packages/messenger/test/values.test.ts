@@ -43,7 +43,7 @@ test('a codec that writes no text is refused', () => {
 test('values arrive unchanged, also in the history of a member without a codec, and their texts are safe to print', async () => {
   const codec: Codec = { encode: (value) => utf8(String(value)), decode: fromUtf8 };
   const values = ['Jahres\u00ADbericht', '\u200F-5', '葛\u{E0100}城', 'a\tb\r\n', '\uFEFF\u001B[2Jc'];
-  const texts = ['Jahresbericht', '-5', '葛城', 'a b', 'c'];
+  const texts = ['Jahresbericht', '-5', '葛\u{E0100}城', 'a b', 'c'];
   const room = await openRoom();
   await room.gather('tea', ['ann']);
   for (const nick of ['bob', 'cat', 'dan']) {
