@@ -369,6 +369,18 @@ importers:
         specifier: 'catalog:'
         version: 6.0.6
 
+  packages/client:
+    dependencies:
+      '@grp/core':
+        specifier: workspace:^
+        version: link:../core
+      '@grp/dfs':
+        specifier: workspace:^
+        version: link:../dfs
+      '@grp/kv':
+        specifier: workspace:^
+        version: link:../kv
+
   packages/console:
     dependencies:
       '@grp/core':
@@ -748,6 +760,9 @@ importers:
       '@grp/chat-server':
         specifier: workspace:^
         version: link:../chat-server
+      '@grp/client':
+        specifier: workspace:^
+        version: link:../client
       '@grp/console-server':
         specifier: workspace:^
         version: link:../console-server
@@ -850,6 +865,9 @@ importers:
 
   packages/raft-server:
     dependencies:
+      '@grp/core':
+        specifier: workspace:^
+        version: link:../core
       '@grp/host':
         specifier: workspace:^
         version: link:../host

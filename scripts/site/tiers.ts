@@ -15,7 +15,7 @@ export const seven: Tier = {
 };
 const builtOnThem: Tier = {
   title: 'Built on them',
-  folders: 'kv kv-server jobs messenger chat dfs-server s3 host node cli sim lab'.split(' '),
+  folders: 'kv kv-server jobs messenger chat dfs-server s3 host node client cli sim lab'.split(' '),
 };
 const parts: Tier = {
   title: 'Parts',

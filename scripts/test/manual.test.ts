@@ -46,7 +46,8 @@ test('the messages, codes and events on the page of troubleshooting are in the s
   expect(pieces.filter((piece) => !sources.includes(piece.trim()))).toEqual([]);
 });
 
-test('the guide to roles shows the example as it is', () => {
+test('the guides show the examples as they are', () => {
+  expect(read('docs/program.md')).toContain(read('examples/whiteboard/whiteboard.js'));
   expect(read('docs/roles.md')).toContain(read('examples/own-role/seats.js'));
 });
 

@@ -52,11 +52,14 @@ test('there are examples, and each says how it is run', () => {
   for (const app of apps) expect(readFileSync(join(root, 'examples', app, 'README.md'), 'utf8')).toMatch(/npm|node/);
 });
 
-// Two apps that start quickly stand for all in `npm test`.
-test.each(isLong ? apps : ['service', 'workers'])('%s works with the packages that are released', async (app) => {
-  const { stdout } = await run('npm', ['test'], { cwd: join(folder, app), env: cleanEnvironment() });
-  expect(stdout, 'it says what it did').toMatch(/node test\.js\s+\S/);
-});
+// Without the long tests, three apps stand for all.
+test.each(isLong ? apps : ['service', 'whiteboard', 'workers'])(
+  '%s works with the packages that are released',
+  async (app) => {
+    const { stdout } = await run('npm', ['test'], { cwd: join(folder, app), env: cleanEnvironment() });
+    expect(stdout, 'it says what it did').toMatch(/node test\.js\s+\S/);
+  },
+);
 
 test.each([
   ['@grp/node', 'fastify', `await (await library.createNode({ roles: ['swim'], bind: '127.0.0.1:0' })).stop();`],

@@ -46,7 +46,7 @@ export type ImportedChat = ArchiveReader['counts'] & { readonly lineage: string 
  * @throws GrpError CHAT_ARCHIVE_INVALID, CHAT_ARCHIVE_INCOMPLETE, CHAT_ARCHIVE_NEWER, TEXT_ENCODING, and the errors of
  * `restoreGroup`
  */
-export async function importChat(options: Omit<RestoreOptions, 'onProgress'>): Promise<ImportedChat> {
+export async function importChat(options: Omit<RestoreOptions, 'group' | 'onProgress'>): Promise<ImportedChat> {
   const checks = { file: required(is.name), dataDir: required(is.name), name: required(is.string) };
   const { file, dataDir, name } = checkOptions('importChat', options, checks);
   const { ArchiveReader } = await import('@grp/chat');

@@ -53,3 +53,8 @@ const isPem = (value: unknown): boolean =>
 export const caCheck: Check = secret(
   is.such("the content of a PEM file, as in readFileSync('ca.pem')", (value) => [value].flat().every(isPem)),
 );
+
+/** Looks through the causes of an error too, because a transport may have wrapped the error of the socket. */
+export function certificateProblemIn(error: unknown): CertificateProblem | undefined {
+  return error instanceof Error ? (certificateProblem(error.message) ?? certificateProblemIn(error.cause)) : undefined;
+}

@@ -4,7 +4,6 @@ import type * as Own from './own-server.ts';
 
 export type { DfsClient } from '@grp/dfs/node';
 export { trackFiles } from './files.ts';
-export type { OwnServer } from './own-server.ts';
 export { fileIn } from './http/file-names.ts';
 export type { RestoredFiles } from './backup/offline.ts';
 

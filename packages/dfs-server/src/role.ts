@@ -33,6 +33,7 @@ import { DfsRequests, type ListDocument } from './http/dfs-requests.ts';
 import { fileIn, namesRoomFile } from './http/file-names.ts';
 import { fileRoutes } from './http/file-routes.ts';
 import { inventoryRoute } from './http/inventory.ts';
+import { manifestApi } from './http/manifest-routes.ts';
 import { checkContent } from './servers/lost-names.ts';
 import { markNewDisk } from './servers/new-disk.ts';
 import type { DfsRoleOptions } from './options.ts';
@@ -249,7 +250,9 @@ export function dfsRoutes(app: FastifyInstance, part: DfsPart, context: RouteCon
   inventoryRoute(app, part, clock);
   const transfers = new Transfers(config);
   fileRoutes(app, { part, transfers, clock, logger, recorder, userOf });
-  if (userOf === undefined) backupRoutes(app, { part, transfers, config, clock, logger });
+  if (userOf !== undefined) return;
+  servePerRequest(app, manifestApi, () => ({ part, clock }), { clock, config: { isConfidential: namesRoomFile } });
+  backupRoutes(app, { part, transfers, config, clock, logger });
 }
 
 /**

@@ -4,7 +4,7 @@ import { defineErrors } from '@grp/core';
 
 /** The general advice for a join that gets no response. protocol/status.ts also uses it in more specific hints. */
 export const joinHint =
-  'Check that one of these nodes is running and in the group, and that UDP packets reach it. A seed that is bound to a loopback address cannot be reached from other hosts. Without the option expect, a group whose majority has crashed admits nobody until a survivor declares the crashed members dead.';
+  'Check that one of these nodes is running and in the group, that it has the same key, and that UDP packets reach it. A seed that is bound to a loopback address cannot be reached from other hosts. Without the option expect, a group whose majority has crashed admits nobody until a survivor declares the crashed members dead.';
 
 export const gmsError = defineErrors({
   GMS_PAYLOAD_TOO_LARGE: {

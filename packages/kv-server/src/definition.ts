@@ -18,5 +18,6 @@ export const kv = defineRole<KvRoleOptions, Kv>({
   // This port is for etcd clients. `connectKv` uses the node's HTTP API instead.
   port: { offset: 8, protectedBy: 'tls', isOpenedByRole: true },
   replicated: { group: 'kv', offline: async () => (await import('./role.ts')).offlineStore() },
+  module: import.meta.url,
   open: async (context: InternalRoleContext, options) => (await import('./role.ts')).openKvRole(context, options),
 });

@@ -24,8 +24,7 @@ import type { Role } from '@grp/host';
 import { arrangeRoles } from '@grp/host/internal';
 import { Kv } from '@grp/kv';
 import { memoryLimits } from '@grp/storage/internal/node';
-import type { Follower } from './feed.ts';
-import { threadError, type ServerOptions } from './open-server.ts';
+import { threadError, type Follower, type ServerOptions } from './open-server.ts';
 import { ThreadBackend } from './thread-backend.ts';
 import { errorOfData, send, type News, type Reply, type RoleData, type ThreadData } from './thread-messages.ts';
 
@@ -57,8 +56,8 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined,
   if ((workerData as Partial<ThreadData> | null)?.kvThread === true) {
     throw threadError('KV_THREAD_MISUSED', { context: { problem: 'its file must not call openKv with a thread' } });
   }
-  const { logger: _, onError, signal, roles = [], ...options } = given;
-  if (roles.length > 0) arrangeRoles(roles); // throws if an item is not a role
+  const { logger: _, onError, signal, roles, ...options } = given;
+  arrangeRoles(roles); // throws if an item is not a role
   const logger = guardedLogger(given.logger);
   const report = reporterOf({ onError });
   const { port1: port, port2 } = new MessageChannel();
@@ -88,7 +87,7 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined,
       isOpen = true;
       opened.resolve();
     } else if (message.type === 'reported') report(errorOfData(message.error) as GrpError);
-    else if (message.type === 'feed') follower?.onValue(message.value);
+    else if (message.type === 'feed') follower?.onNews(message.news);
     else if (message.type === 'warning') process.emitWarning(message.message, message.options);
     else if (message.type === 'log') {
       Atomics.sub(data.waitingLines as Int32Array, 0, 1);

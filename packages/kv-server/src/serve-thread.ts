@@ -8,9 +8,10 @@ import { workerData } from 'node:worker_threads';
 import type { Logger } from '@grp/core';
 import { checkValue, is } from '@grp/core/internal';
 import type { Role, RoleFactory } from '@grp/host';
-import { isRoleFactory } from '@grp/host/internal';
+import { isRoleFactory, type HostNews } from '@grp/host/internal';
 import type { KvBackend, WatchedEvents } from '@grp/kv';
 import { swim } from '@grp/swim-server';
+import { kv } from './definition.ts';
 import { openServer, threadError, type ServerOptions } from './open-server.ts';
 import { dataOfError, send, type Call, type Channel, type RoleData, type ThreadData } from './thread-messages.ts';
 import { packings, withOwnBuffers } from './thread-packing.ts';
@@ -40,7 +41,7 @@ export function serveKvThread(...roles: readonly Pick<RoleFactory, 'definition'>
   data.isServed = true;
   const end = (error: unknown): void =>
     send(data.port, { type: 'ended', error: error === undefined ? undefined : dataOfError(error) });
-  serve(data, [swim, ...roles]).then(end, end);
+  serve(data, [swim, kv, ...roles]).then(end, end);
 }
 
 /**
@@ -63,16 +64,16 @@ async function serve(data: ThreadData, known: readonly unknown[]): Promise<Error
     onError: (error) => send(port, { type: 'reported', error: dataOfError(error) }),
     signal: closing.signal,
   };
-  const onValue = (value: unknown): void => send(port, { type: 'feed', value });
-  const kv = await openServer(options, data.feed === undefined ? undefined : { role: data.feed, onValue });
+  const onNews = (news: HostNews): void => send(port, { type: 'feed', news });
+  const store = await openServer(options, data.feed === undefined ? undefined : { role: data.feed, onNews });
   const leases = new BroadcastChannel(data.channel);
-  const serveLease = callListener(kv.backend, leases);
+  const serveLease = callListener(store.backend, leases);
   leases.addEventListener('message', (event) => serveLease((event as MessageEvent).data as Call));
-  port.on('message', callListener(kv.backend, port));
+  port.on('message', callListener(store.backend, port));
   send(port, { type: 'opened' });
   return new Promise((resolve, reject) => {
-    closing.signal.addEventListener('abort', () => void kv.close().then(() => resolve(undefined), reject));
-    void kv.closed.then((error) => closing.signal.aborted || resolve(error));
+    closing.signal.addEventListener('abort', () => void store.close().then(() => resolve(undefined), reject));
+    void store.closed.then((error) => closing.signal.aborted || resolve(error));
   });
 }
 

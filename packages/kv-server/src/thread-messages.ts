@@ -3,6 +3,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { GrpError, type GrpErrorInit, type Logger } from '@grp/core';
 import { causeText } from '@grp/core/internal';
+import type { HostNews } from '@grp/host/internal';
 import type { ExecuteOptions, Kv } from '@grp/kv';
 import type { Method } from './thread-packing.ts';
 
@@ -26,7 +27,7 @@ export interface ThreadData {
   /** The options of `openKv` that are plain data. */
   readonly options: object;
   readonly roles: readonly RoleData[];
-  /** The name of the role whose feed the program follows, if any (feed.ts). */
+  /** If the program follows the host's feed, the role whose port it wants to reach. */
   readonly feed: string | undefined;
   /** A shared counter of the log lines that the program has not received yet. Undefined if it has no logger. */
   readonly waitingLines: Int32Array | undefined;
@@ -63,7 +64,7 @@ export type Reply =
  */
 export type News =
   | { readonly type: 'opened' }
-  | { readonly type: 'feed'; readonly value: unknown }
+  | { readonly type: 'feed'; readonly news: HostNews }
   | { readonly type: 'ended'; readonly error: ErrorData | undefined }
   | { readonly type: 'reported'; readonly error: ErrorData }
   | { readonly type: 'warning'; readonly message: string; readonly options: NodeJS.EmitWarningOptions }

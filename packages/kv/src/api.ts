@@ -1,5 +1,5 @@
-// The entry point `@grp/kv/api`, which has only the HTTP client. The `grp` command imports it instead of the main entry
-// point, to avoid loading the server code.
+// The entry point `@grp/kv/api`, which has only the HTTP client. The `grp` command and `@grp/client` import it instead of
+// the main entry point, to avoid loading the server code.
 export { kvError } from './errors.ts';
-export { connectKv } from './http/connect.ts';
-export { httpTransport } from './http/transport.ts';
+export { addressesOf, clientChecks, connectKv, loginOf } from './http/connect.ts';
+export { httpTransport, refusalOf, requestSender, type Request } from './http/transport.ts';

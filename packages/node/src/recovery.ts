@@ -40,6 +40,7 @@ export async function restoreGroup(options: RestoreOptions): Promise<RestoredGro
     dataDir: required(is.name),
     file: required(is.name),
     name: required(is.string),
+    group: is.string,
     onProgress: is.function,
   };
   return restore(checkOptions('restoreGroup', options, checks), allRoles);

@@ -1,12 +1,14 @@
 /**
- * A small map that Raft replicates, as a role for `@grp/host`. Applications use `@grp/kv-server`.
+ * Raft groups as roles for `@grp/host`.
  *
- * Put {@link raftMap} into the list of roles.
+ * {@link raftMachine} replicates your own state machine. {@link raftMap} is a small map, for trying out Raft.
  *
  * @module
  */
 import { defineRole } from '@grp/host';
 import type { InternalRoleContext } from '@grp/host/internal';
+
+export { raftMachine, type RaftMachineOptions } from './machine.ts';
 
 /** The role raft: a small linearizable map from keys to values, at `POST /v1/raft/map`. */
 export const raftMap = defineRole({

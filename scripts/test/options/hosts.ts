@@ -11,9 +11,10 @@ import { freeAddress } from '@grp/testkit/free-ports';
 import { keyHolderTls } from '../../../packages/certificates/src/index.ts';
 import { chat } from '../../../packages/chat-server/src/index.ts';
 import { webConsole } from '../../../packages/console-server/src/index.ts';
-import { Keyring, systemRandom } from '../../../packages/core/src/index.ts';
+import { jsonCodec, Keyring, systemRandom } from '../../../packages/core/src/index.ts';
 import { dfs } from '../../../packages/dfs-server/src/index.ts';
 import { gms } from '../../../packages/gms-server/src/index.ts';
+import type { LocalGroup } from '../../../packages/gms/src/index.ts';
 import { createHost, defineRole, type Host } from '../../../packages/host/src/index.ts';
 import type { InternalRoleContext } from '../../../packages/host/src/internal.ts';
 import { httpApi } from '../../../packages/http-server/src/index.ts';
@@ -262,6 +263,21 @@ export const roleEffects: readonly (readonly [typeof swim, Effects<Host>])[] = A
     {
       group: viewShows('tea'),
       delivery: viewShows('safe'),
+      async onMessage({ work }) {
+        const onMessage = vi.fn<() => void>();
+        await (await work({ onMessage })).service(gms)?.multicast(bytes);
+        expect(onMessage).toHaveBeenCalledOnce();
+      },
+      async codec({ work }) {
+        const onMessage = vi.fn<() => void>();
+        await (await work({ codec: jsonCodec, onMessage })).service(gms)?.multicast('text' as never);
+        expect(onMessage).toHaveBeenCalledWith(expect.objectContaining({ payload: 'text' }));
+      },
+      async state({ work }) {
+        const state = { capture: vi.fn<() => Uint8Array[]>(() => [bytes]), restore: async () => {} };
+        await ((await work({ state, onMessage() {} })).service(gms) as LocalGroup).verify();
+        expect(state.capture).toHaveBeenCalled();
+      },
       async quorum({ work }) {
         const options = { quorum: 'none', heartbeat: { intervalMs: 50, hintMs: 200, suspectMs: 500 } };
         const first = await work(options);

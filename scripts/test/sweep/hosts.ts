@@ -13,7 +13,7 @@ import { kv, openKv } from '../../../packages/kv-server/src/index.ts';
 import { connectEtcd } from '../../../packages/kv/src/etcd-client/index.ts';
 import { connectKv, type Kv, type KvElection, type KvLease, type KvLock } from '../../../packages/kv/src/index.ts';
 import * as node from '../../../packages/node/src/index.ts';
-import { raftMap } from '../../../packages/raft-server/src/index.ts';
+import { raftMachine, raftMap } from '../../../packages/raft-server/src/index.ts';
 import { swim } from '../../../packages/swim-server/src/index.ts';
 import { tracker } from '../../../packages/tracker-server/src/index.ts';
 import { webPage } from '../../../packages/web-server/src/index.ts';
@@ -124,7 +124,32 @@ export const openedNodeSubject = subject<node.OpenedNode>({
   entry: node.openNode,
   args: (scene) => [{ bind, dataDir: scene.folder(), dfsReplicas: 1 }],
   works: (own) => stores(own.kv),
+  methods: { members: [wait], service: [opaque(swim())], close: [] },
+});
+
+async function sharedNode(scene: Scene): Promise<Args> {
+  const { host } = await scene.shared('node', (own) => node.openNode({ bind, dataDir: own.folder(), dfsReplicas: 1 }));
+  return [{ servers: [`127.0.0.1:${host.status().ports['http']}`] }];
+}
+
+const connectedNodeSubject = subject<node.ConnectedNode>({
+  entry: node.connectNode,
+  args: sharedNode,
+  works: (own) => stores(own.kv),
   methods: { members: [wait], close: [] },
+});
+
+const nodeFilesSubject = subject<Files, void>({
+  name: 'the files of connectNode',
+  entry(options: node.ConnectNodeOptions) {
+    const { files, close, closed } = node.connectNode(options);
+    return { ...files, close, closed };
+  },
+  args: async (scene) => (await sharedNode(scene)).map(opaque),
+  start: keepsFiles,
+  works: keepsFiles,
+  methods: fileMethods,
+  skipped: unknownLength,
 });
 
 export const dfsClientSubject = subject<Files, void>({
@@ -249,6 +274,9 @@ export const hostSubjects: readonly Subject[] = [
   hostSubject,
   nodeSubject,
   openedNodeSubject,
+  connectedNodeSubject,
+  nodeFilesSubject,
+  plain(raftMachine, [{ group: 'own', stateMachine: opaque({ apply: nothing, snapshot: nothing, restore: nothing }) }]),
   {
     entry: defineRole,
     args: () => [{ name: 'own', summary: 'A role of a program', open: () => ({}) }],

@@ -66,8 +66,8 @@ export function isConfidential(request: FastifyRequest): boolean {
   return takesObjects(request) || name.startsWith(roomsFolder) || name.startsWith(ownPrefix);
 }
 
-/** Like `isConfidential`, for a route that has the file's name in its body, and refuses the names of internal files. */
-export function namesRoomFile({ body }: FastifyRequest): boolean {
-  const name = (body as { readonly name?: unknown } | null | undefined)?.name;
+/** Like `isConfidential`, for a route that has the name as a parameter, and refuses the names of internal files. */
+export function namesRoomFile({ method, body, query }: FastifyRequest): boolean {
+  const name = ((method === 'POST' ? body : query) as { readonly name?: unknown } | null | undefined)?.name;
   return typeof name === 'string' && name.startsWith(roomsFolder);
 }

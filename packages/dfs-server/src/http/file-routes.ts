@@ -167,7 +167,7 @@ async function putFile(call: FileCall<'put'>): Promise<object> {
 
   const { 'if-absent': ifAbsent = false, 'request-id': requestId, replicas, keep } = request.query;
   const length = headerOf(request, 'content-length');
-  const bytesHint = length === undefined ? undefined : Number(length);
+  const bytesHint = length === undefined ? request.query['bytes-hint'] : Number(length);
   const sha256 = headerOf(request, 'grp-sha256');
   // `destroyOnReturn: false` keeps the connection open if the put stops reading, so that the client still gets the
   // error response.
@@ -181,9 +181,9 @@ async function putFile(call: FileCall<'put'>): Promise<object> {
   const source = Readable.from(confirmed, { objectMode: false, highWaterMark });
 
   try {
-    const isRepeatable = (bytesHint ?? Infinity) <= bufferedBytesMax;
+    const isRepeatable = Number(length ?? Infinity) <= bufferedBytesMax;
     const content = isRepeatable ? await readWhole(source) : source;
-    const details = { author: userOf?.(request), ...detailsOf(call) };
+    const details = { author: userOf?.(request), attributes: await attributesOf(call), ...detailsOf(call) };
     const options = { replicas, keep, requestId, bytesHint, signal: timeout.signal, ...details };
     const { client } = call.takesObjects ? part.objects : part;
     const run = (when: LogCondition) =>
@@ -218,6 +218,17 @@ async function withinQuota<Result>(
     const problem = `the bucket ${bucket.name} has a quota of ${bytesText(bucket.quota ?? 0)}`;
     throw dfsError('DFS_FULL', { cause, context: { problem }, hint: (cause as Error).message });
   });
+}
+
+/**
+ * Returns the parameter `attributes`. It is refused in a bucket, where the attributes hold an object's ACL and version id.
+ * @throws GrpError DFS_REQUEST_INVALID
+ */
+async function attributesOf({ part, name, request }: FileCall<'put'>): Promise<string | undefined> {
+  const { attributes } = request.query;
+  if (attributes === undefined || (await part.access.bucket(bucketNameOf(name))) === undefined) return attributes;
+  const problem = 'a file in a bucket cannot have attributes of its own';
+  throw dfsError('DFS_REQUEST_INVALID', { context: { problem }, hint: 'Set its metadata with an S3 client.' });
 }
 
 /**

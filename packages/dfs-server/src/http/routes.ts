@@ -31,6 +31,8 @@ export const fileQuery = {
     replicas: whole('replication factor: number of replicas (default: 3)', 1, 16),
     keep: whole('number of versions to keep of this file (default: 5; all in a bucket with versioning)', 1, 100_000),
     'request-id': anyText('', { pattern: '^[!-~]{1,64}$' }),
+    attributes: anyText(''),
+    'bytes-hint': whole('', 0, Number.MAX_SAFE_INTEGER),
   },
   delete: {
     'if-version': whole("remove only if the file's newest version is this one", 1, Number.MAX_SAFE_INTEGER),

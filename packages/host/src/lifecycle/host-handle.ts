@@ -7,12 +7,14 @@ import {
   checkOptions,
   checkValue,
   is,
+  isRecord,
   namingCaller,
   waitChecks,
   within,
 } from '@grp/core/internal';
 import { nodeError } from '../errors.ts';
 import type { Host, HostEvent, StopOptions } from '../host.ts';
+import type { Feed, openFeed } from './feed.ts';
 import type { Lifecycle } from './lifecycle.ts';
 
 const eventNames: readonly HostEvent['type'][] = ['ready', 'not-ready', 'stopping', 'published'];
@@ -23,6 +25,7 @@ export function hostEvents(report: Report): Events<HostEvent> {
 }
 
 interface HandleParts extends Pick<Host, 'name' | 'service' | 'status' | 'reload'> {
+  readonly [openFeed]: (role: string) => Feed;
   readonly lifecycle: Lifecycle;
   readonly events: Events<HostEvent>;
   readonly clock: Clock;
@@ -60,7 +63,9 @@ export function hostHandle({ lifecycle, events, clock, reword, service, ...rest 
     joined: withWaitOptions('joined'),
     on: events.on.bind(events),
     events: (options) => events.iterate(options),
-    close: () => lifecycle.stop(),
+    // JavaScript lets a caller pass the options of `stop`, and ignoring `leave: false` would do the opposite.
+    close: (given?: unknown) =>
+      isRecord(given) && given['leave'] === false ? lifecycle.stop({ leave: false }) : lifecycle.stop(),
     closed: lifecycle.closed,
     async stop(given) {
       // A node that is told to stop must stop, so invalid options reject the call only after it has stopped.

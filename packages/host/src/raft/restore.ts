@@ -3,9 +3,10 @@
 //
 // "Content" is data that a role stores outside the log, such as the files of dfs.
 import { systemClock } from '@grp/core';
-import { checkValue, is } from '@grp/core/internal';
+import { checkValue, defined, is } from '@grp/core/internal';
 import type { SnapshotPieces, StateMachine } from '@grp/raft';
 import { readContent, firstPart, type RaftBackupFacts } from '@grp/storage/internal/node';
+import { invalidOption, roleNamePattern } from '../roles/define-role.ts';
 import type { OfflineState } from '../roles/role.ts';
 import { raftFactsOf, readBackup } from './backup.ts';
 import { writeNewGroups, type NewGroup } from './new-groups.ts';
@@ -21,6 +22,8 @@ export interface RestoreOptions {
   readonly dataDir: string;
   /** The name that this node will have. */
   readonly name: string;
+  /** The name of the new group (default: the name in the backup). It must be the name of a custom role. */
+  readonly group?: string | undefined;
   /** Called with the number of bytes restored so far, and the total. */
   readonly onProgress?: OnProgress;
 }
@@ -48,6 +51,10 @@ export async function checkBackup(file: string, onProgress: OnProgress = () => {
  * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED, and the errors of `readBackup`
  */
 export async function restoreGroup(options: RestoreOptions, roles: RecoveredRoles): Promise<RestoredGroup> {
+  const { group } = options;
+  if (group !== undefined && (!roleNamePattern.test(group) || replicatedFacts(roles, group) !== undefined)) {
+    throw invalidOption('the new name of the group', 'it must be the name of your own role');
+  }
   const { groups } = await restoreGroups(options, [options], roles);
   return groups[0] as RestoredGroup;
 }
@@ -70,7 +77,7 @@ export interface RebuiltGroup {
  */
 export async function restoreGroups(
   node: Pick<RestoreOptions, 'dataDir' | 'name'>,
-  backups: readonly Pick<RestoreOptions, 'file' | 'onProgress'>[],
+  backups: readonly Pick<RestoreOptions, 'file' | 'group' | 'onProgress'>[],
   roles: RecoveredRoles,
   rebuilt: readonly RebuiltGroup[] = [],
 ): Promise<{ readonly groups: readonly RestoredGroup[]; readonly setAside: string | undefined }> {
@@ -79,9 +86,9 @@ export async function restoreGroups(
   const backupFacts: RaftBackupFacts[] = [];
   const groups: NewGroup[] = [];
   // Read the header of every backup first, so that no directory is created if one of them is invalid.
-  for (const { file, onProgress } of backups) {
+  for (const { file, group: newName, onProgress } of backups) {
     const parts = readBackup(file);
-    const facts = raftFactsOf(file, await firstPart(parts));
+    const facts = { ...raftFactsOf(file, await firstPart(parts)), ...defined({ group: newName }) };
     const { group, index, term, bytes: allBytes } = facts;
     const saved = readContent(parts, (done) => onProgress?.(done, allBytes));
     const state = await replicatedFacts(roles, group)?.offline();

@@ -7,7 +7,7 @@ import type { RolePort } from '../network/ports.ts';
 import { checkRoleOptions } from './role-options.ts';
 import type { RoleDefinition, RoleFactory } from './role.ts';
 
-const namePattern = /^[a-z][a-z0-9-]{1,31}$/;
+export const roleNamePattern = /^[a-z][a-z0-9-]{1,31}$/;
 /** A role cannot have one of these names, because the status and the HTTP API use them for the host itself. */
 const reserved: readonly string[] = ['node', 'disk', 'cluster', 'events'];
 
@@ -74,7 +74,7 @@ const definitionChecks: OptionChecks<RoleDefinition> = {
 
 /** Returns what is wrong with the essential fields of a definition, or undefined if they are valid. */
 function problemIn({ name, summary, port, open }: Partial<RoleDefinition>): string | undefined {
-  if (typeof name !== 'string' || !namePattern.test(name)) {
+  if (typeof name !== 'string' || !roleNamePattern.test(name)) {
     return 'its name needs 2 to 32 lower-case letters, digits or "-", and must begin with a letter';
   }
   if (reserved.includes(name)) return 'the host uses this name itself';

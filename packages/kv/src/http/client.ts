@@ -34,8 +34,7 @@ import {
 import {
   callServers,
   causeText,
-  certificateProblem,
-  type CertificateProblem,
+  certificateProblemIn,
   failoverDefaults,
   FailoverServers,
   type Setback,
@@ -684,9 +683,4 @@ function classifyFailure(server: string, cause: unknown): Setback {
     isLasting,
     mayBeDone: !mayRetry(cause, { canFailOver: true }),
   };
-}
-
-/** Looks through the causes of an error too, because a transport may have wrapped the error of the socket. */
-function certificateProblemIn(error: unknown): CertificateProblem | undefined {
-  return error instanceof Error ? (certificateProblem(error.message) ?? certificateProblemIn(error.cause)) : undefined;
 }

@@ -265,6 +265,7 @@ Changes made after the backup are lost. Chat users stay logged in.`,
     check: toggle('verify the checksums and show what the file contains, without restoring it'),
     'data-dir': verbatim('data directory of the first server of the new group', 'DIR'),
     name: text('name of this server', 'NAME'),
+    as: text('give the group this name, to move a backup of openRaft into a role of your own', 'GROUP'),
   },
   oneNode: false,
   shared: { sets: ['data-dir', 'name'], selects: ['check'] },
@@ -291,7 +292,13 @@ Changes made after the backup are lost. Chat users stay logged in.`,
         );
       }
       if (dataDir === undefined || name === undefined) throw cliError('RECOVERY_FIRST_SERVER_NEEDED');
-      const { group, index, bytes, at, lineage } = await restoreGroup({ file, dataDir, name, onProgress });
+      const { group, index, bytes, at, lineage } = await restoreGroup({
+        file,
+        dataDir,
+        name,
+        group: flags.as,
+        onProgress,
+      });
       display.close();
       const restored = { dataDir, name, group, index, bytes, at, lineage };
       const steps = await nextStepsText({ group, name, dataDir });

@@ -1,24 +1,15 @@
 // The options, results and events of `DfsClient`, followed by the run-time checks of those options. Each table of
-// checks has one entry per option. `checkCallOptions` applies a table to the options of a call.
+// checks has one entry per option. call-options.ts applies a table to the options of a call.
 //
 // A write never changes a file in place, but adds a version. A removal adds a "deletion marker", a version without
 // content. Options that mention buckets or restores serve the S3 server and the restore of a backup.
 import type { Readable } from 'node:stream';
-import {
-  GrpError,
-  type Clock,
-  type OpenOptions,
-  type Random,
-  type Streams,
-  type WaitOptions,
-  type Check,
-} from '@grp/core';
-import { checkOptions, is, notNull, openChecks, required, waitChecks, type OptionChecks } from '@grp/core/internal';
+import { type Clock, type OpenOptions, type Random, type Streams, type WaitOptions, type Check } from '@grp/core';
+import { is, notNull, openChecks, required, waitChecks, type OptionChecks } from '@grp/core/internal';
 import { keyOptionChecks } from '@grp/transport-udp/internal';
 import type { PutOptions } from '../../client/put-machine.ts';
 import { attributesMax, authorMax, listLimitMax, replicasMax, requestIdMax } from '../../codec.ts';
 import type { ClientConfig } from '../../config.ts';
-import { dfsError } from '../../errors.ts';
 import type { BucketCondition, Conditions, FoundReply, MetaReply, MetaRequest } from '../../messages.ts';
 import { keepsAll } from '../../meta/records.ts';
 import type { FileServer, ServerId } from '../../model.ts';
@@ -298,32 +289,3 @@ export const versionsChecks: OptionChecks<VersionsOptions> = {
 };
 
 export const listChecks: OptionChecks<ListFilesOptions> = { ...versionsChecks, after: is.string };
-
-/** Hints for common mistakes, by the name of the call and of the invalid value. */
-const hints = new Map([
-  ['put ifVersion', 'Pass the number of a version, or { ifAbsent: true } if the file must not exist yet.'],
-  ['put at', 'Pass milliseconds, such as date.getTime().'],
-  ['remove at', 'Pass milliseconds, such as date.getTime().'],
-  ['versions options', 'Pass the options as { limit, signal }.'],
-]);
-
-/**
- * Checks the options of a call, and returns them.
- * @throws GrpError DFS_REQUEST_INVALID for an invalid value, which is the code that a server would respond with
- */
-export function checkCallOptions<Options extends WaitOptions>(
-  call: string,
-  given: Options | undefined,
-  checks: OptionChecks<NoInfer<Options>>,
-): Options {
-  try {
-    return checkOptions(call, given, checks);
-  } catch (cause) {
-    if (!(cause instanceof GrpError) || cause.code !== 'ARGUMENT_INVALID') throw cause;
-    throw dfsError('DFS_REQUEST_INVALID', {
-      context: { problem: cause.message.slice(0, -1) }, // without its full stop
-      hint: hints.get(`${call} ${cause.context['name']}`) ?? cause.hint,
-      cause,
-    });
-  }
-}

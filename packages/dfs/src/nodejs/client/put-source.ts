@@ -60,6 +60,8 @@ interface SourceOptions {
   readonly frees: boolean;
   /** The program's signal. If it has aborted the put, a Node.js stream is destroyed. */
   readonly signal: AbortSignal | undefined;
+  /** Delivers each chunk of a stream as it comes, instead of regrouping the chunks into frames (default false). */
+  readonly keepsChunks?: boolean;
   /** For bytes: the result of `computeCrcs`. */
   readonly crcs?: readonly number[] | undefined;
 }
@@ -87,9 +89,12 @@ export async function computeCrcs(content: Uint8Array, clock: Clock): Promise<re
  * any `await`, because the source captures only what the stream emits from now on.
  * @throws GrpError DFS_REQUEST_INVALID for any other value, and DFS_SOURCE_CHANGED if the stream can no longer be read
  */
-export function openSource(from: unknown, { name, frees, signal, crcs }: SourceOptions): PutSource {
+export function openSource(
+  from: unknown,
+  { name, frees, signal, crcs, keepsChunks = false }: SourceOptions,
+): PutSource {
   if (is.bytes.holds(from)) return bytesSource(from as Uint8Array, crcs);
-  if (from instanceof Blob) return iterableSource(from.stream(), { frees, isLent: false });
+  if (from instanceof Blob) return iterableSource(from.stream(), { frees, keepsChunks, isLent: false });
 
   const changed = (problem: string, cause?: unknown): Error =>
     dfsError('DFS_SOURCE_CHANGED', { context: { name, problem }, hint: readHint, cause });
@@ -105,6 +110,7 @@ export function openSource(from: unknown, { name, frees, signal, crcs }: SourceO
     };
     return streamSource(from, {
       frees,
+      keepsChunks,
       isLent: !frees,
       wasRead: false,
       onLeft,
@@ -116,14 +122,14 @@ export function openSource(from: unknown, { name, frees, signal, crcs }: SourceO
     throw dfsError('DFS_REQUEST_INVALID', { context: { name, problem }, hint: 'For a text, put Buffer.from(text).' });
   }
   try {
-    return iterableSource(from as AsyncIterable<unknown>, { frees, isLent: !frees });
+    return iterableSource(from as AsyncIterable<unknown>, { frees, keepsChunks, isLent: !frees });
   } catch (cause) {
     throw changed(causeText(cause), cause);
   }
 }
 
 /** Creates the source for an async iterable or a web stream. Throws if the web stream is locked by another reader. */
-function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOwnership): PutSource {
+function iterableSource(from: AsyncIterable<unknown>, { isLent, ...handling }: ChunkHandling): PutSource {
   const web = 'getReader' in from ? (from as ReadableStream<unknown>) : undefined;
   const wasRead = web !== undefined && Readable.isDisturbed(web as never);
   // `WebChunks` iterates over a web stream, and knows whether it has taken a chunk out of it (`hasTaken`).
@@ -146,7 +152,7 @@ function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOw
     if (chunks?.hasTaken ?? (iterator as object) === from) partlyReadStreams.add(from);
     stream.destroy();
   };
-  const source = streamSource(stream, { frees, isLent: false, wasRead, onLeft, readsEarly: web === undefined });
+  const source = streamSource(stream, { ...handling, isLent: false, wasRead, onLeft, readsEarly: web === undefined });
   return { ...source, release: () => chunks?.release() };
 }
 
@@ -208,15 +214,16 @@ function bytesSource(content: Uint8Array, crcs: readonly number[] | undefined): 
   };
 }
 
-/** What a put may assume about the memory of a stream's chunks. */
-interface ChunkOwnership {
+/** How a put treats the chunks of a stream, and what it may assume about their memory. */
+interface ChunkHandling {
+  readonly keepsChunks: boolean;
   /** Whether the put may free a chunk's memory after use, because the program no longer needs it. */
   readonly frees: boolean;
   /** Whether the program may overwrite a chunk after delivering it. */
   readonly isLent: boolean;
 }
 
-interface StreamOptions extends ChunkOwnership {
+interface StreamOptions extends ChunkHandling {
   /**
    * Whether the web stream was read before this put. If it then yields nothing, it was used up, and the put fails
    * instead of storing an empty file.
@@ -256,9 +263,9 @@ function attachPaused(
  * take it. Pausing the stream is not enough for that. For example, Node.js resumes the output of a child process that
  * exits while the put is still looking for servers.
  */
-function streamSource(stream: Readable, { wasRead, readsEarly, onLeft, ...ownership }: StreamOptions): PutSource {
+function streamSource(stream: Readable, { wasRead, readsEarly, onLeft, ...handling }: StreamOptions): PutSource {
   const digest = createHash('sha256');
-  const cutter = frameCutter(ownership, (frame) => events?.onFrame(frame));
+  const cutter = frameCutter(handling, (frame) => events?.onFrame(frame));
   /** Chunks that came before the first `demand`, although the stream was paused. */
   const early: Uint8Array[] = [];
   let events: SourceEvents | undefined;
@@ -339,7 +346,8 @@ function streamSource(stream: Readable, { wasRead, readsEarly, onLeft, ...owners
  * Regroups chunks of any size into frames. `add` delivers each full frame, and `flush` delivers the rest. If the tail
  * of a lent chunk has to wait for the next chunk, it is copied.
  */
-function frameCutter({ frees, isLent }: ChunkOwnership, onFrame: SourceEvents['onFrame']) {
+function frameCutter({ frees, isLent, keepsChunks }: ChunkHandling, onFrame: SourceEvents['onFrame']) {
+  if (keepsChunks) return { add: (chunk: Uint8Array) => onFrame({ parts: [chunk], bytes: chunk.length }), flush() {} };
   let parts: Uint8Array[] = [];
   let bytes = 0;
   let isFirst = true;

@@ -1,0 +1,3 @@
+import { testsIn } from '@grp/testkit/vitest/config';
+
+export default testsIn(import.meta.dirname);
