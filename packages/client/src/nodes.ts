@@ -4,7 +4,7 @@
 // it has given such an answer, and the call then fails with that same error, as it would in a node of the program's own.
 import type { IncomingMessage } from 'node:http';
 import { json } from 'node:stream/consumers';
-import { GrpError, systemClock, systemRandom, type Millis, type WaitOptions } from '@grp/core';
+import { GrpError, systemClock, systemRandom, type Cancel, type Millis, type WaitOptions } from '@grp/core';
 import {
   anySignal,
   callServers,
@@ -45,7 +45,7 @@ const learnEveryMs: Millis = 60_000;
 
 /** Returns the path of a route of the file store, with the parameters that are defined. */
 export function pathOf(route: string, query: object): string {
-  return `/v1/dfs/${route}?${new URLSearchParams(defined(query) as Record<string, string>)}`;
+  return `/v1/dfs/${route}?${new URLSearchParams(defined(query) as Record<string, string>).toString()}`;
 }
 
 export function fileRoute(name: string): string {
@@ -77,7 +77,10 @@ export class Nodes {
    * Returns the signal for a public call, which aborts with DFS_ABORTED or DFS_TIMEOUT as its reason. Call `end` when
    * the call is over.
    */
-  begin(call: string, { signal, timeoutMs = Infinity }: WaitOptions): { readonly signal: AbortSignal; end(): void } {
+  begin(
+    call: string,
+    { signal, timeoutMs = Infinity }: WaitOptions,
+  ): { readonly signal: AbortSignal; readonly end: Cancel } {
     const over = new AbortController();
     const cancelled = signal === undefined ? this.#closing.signal : anySignal([signal, this.#closing.signal]);
     const cancel = (): void => over.abort(dfsError('DFS_ABORTED'));

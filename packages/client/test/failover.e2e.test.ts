@@ -46,8 +46,9 @@ async function connect(first: Script, second = healthy, { timeoutMs = 20_000, kn
   for (const at of [0, 1]) {
     const server = createServer((request, response) => {
       const { url = '' } = request;
-      if (url === '/v1/kv/status')
+      if (url === '/v1/kv/status') {
         return sendJson(response, 200, { schema: 's', servers: servers.map((http) => ({ http })) });
+      }
       if (!url.startsWith('/v1/dfs/files/')) {
         return sendJson(response, 200, {
           schema: 's',
@@ -60,7 +61,7 @@ async function connect(first: Script, second = healthy, { timeoutMs = 20_000, kn
       return scripts.get(at)?.(request, response);
     });
     await once(server.listen(0, '127.0.0.1'), 'listening');
-    onTestFinished(() => void server.close().closeAllConnections());
+    onTestFinished(() => server.close().closeAllConnections());
     servers.push(`127.0.0.1:${(server.address() as AddressInfo).port}`);
   }
   const node = connectNode({ servers: servers.slice(0, knowsBoth ? 2 : 1), timeoutMs, logger: { log() {} } });

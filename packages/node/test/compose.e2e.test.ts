@@ -19,7 +19,7 @@ function counter() {
       if (add < 0) throw new Error('it only grows');
       return (total += add);
     },
-    query: (_: null) => total,
+    query: (_query: null) => total,
     snapshot: () => total,
     restore: (saved: number) => void (total = saved),
   };

@@ -149,7 +149,10 @@ describe.for(ways)('the files of %s', { timeout: 30_000 }, ([way, filesOf]) => {
       ['DFS_ABORTED', 'failure', () => buffer(files.get(name, { signal: AbortSignal.abort() }).stream)],
       ['DFS_TIMEOUT', 'unreachable', () => files.put(name, new PassThrough(), { timeoutMs: 200 })],
     ];
-    for (const [code, kind, call] of failures) await expect(call(), String(call)).rejects.toMatchObject({ code, kind });
+    for (const [code, kind, call] of failures) {
+      const error = await call().catch((cause: unknown) => cause);
+      expect([String(call), error]).toMatchObject([String(call), { code, kind }]);
+    }
     expect((await files.stat(name)).version).toBe(version);
   });
 
@@ -179,8 +182,10 @@ describe('a token', { timeout: 30_000 }, () => {
     const { files } = writer;
     const name = '.rooms/general/secret';
     await node.files.put(name, small, { attributes: 'private' });
-    for (const call of [files.read, files.stat, files.versions, files.remove, () => files.put(name, small)]) {
-      await expect(call(name)).rejects.toMatchObject({ code: 'NODE_RIGHT_MISSING' });
+    const refused = { code: 'NODE_RIGHT_MISSING' };
+    await expect(files.put(name, small)).rejects.toMatchObject(refused);
+    for (const call of ['read', 'stat', 'versions', 'remove'] as const) {
+      await expect(files[call](name)).rejects.toMatchObject(refused);
     }
   });
 

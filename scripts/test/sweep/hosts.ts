@@ -142,10 +142,10 @@ const connectedNodeSubject = subject<node.ConnectedNode>({
 const nodeFilesSubject = subject<Files, void>({
   name: 'the files of connectNode',
   entry(options: node.ConnectNodeOptions) {
-    const { files, close, closed } = node.connectNode(options);
-    return { ...files, close, closed };
+    const own = node.connectNode(options);
+    return { ...own.files, close: () => own.close(), closed: own.closed };
   },
-  args: async (scene) => (await sharedNode(scene)).map(opaque),
+  args: async (scene) => [opaque((await sharedNode(scene))[0] as object)],
   start: keepsFiles,
   works: keepsFiles,
   methods: fileMethods,

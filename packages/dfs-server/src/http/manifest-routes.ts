@@ -46,5 +46,5 @@ export const manifestApi = {
 async function withoutObjectAttributes({ access }: DfsPart, file: string, versions: readonly Manifest[]) {
   const hasAttributes = versions.some(({ attributes }) => attributes !== undefined);
   if (!hasAttributes || (await access.bucket(bucketNameOf(file))) === undefined) return versions;
-  return versions.map(({ attributes: _, ...rest }) => rest);
+  return versions.map((version) => ({ ...version, attributes: undefined }));
 }
