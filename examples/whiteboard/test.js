@@ -10,7 +10,7 @@ import { join } from 'node:path';
 const folder = mkdtempSync(join(tmpdir(), 'whiteboard-'));
 const keyFile = join(folder, 'cluster.key');
 writeFileSync(keyFile, randomBytes(32).toString('base64'), { mode: 0o600 });
-const firstPort = Number(process.env.FIRST_PORT ?? 11_946);
+const firstPort = 20_000 + 30 * Math.floor(Math.random() * 300);
 const seeds = [0, 10, 20].map((offset) => `127.0.0.1:${firstPort + offset}`);
 const children = [];
 

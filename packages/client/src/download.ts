@@ -2,7 +2,7 @@
 // node for the remaining range of the same version.
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import { anySignal, causeText, failoverDefaults } from '@grp/core/internal';
+import { anySignal, causeText } from '@grp/core/internal';
 import { dfsError } from '@grp/dfs/internal/client';
 import { fileRoute, pathOf, type Nodes } from './nodes.ts';
 import { Watchdog } from './watchdog.ts';
@@ -74,7 +74,7 @@ async function* resumed(nodes: Nodes, first: Opened, wanted: Wanted, signal: Abo
   let { server, response } = first;
   let movedAt = nodes.clock.now();
   // It runs only while the download waits for the node, so that a slow reader is not blamed on the node.
-  const silence = new Watchdog(nodes.clock, failoverDefaults.silentMs, () =>
+  const silence = new Watchdog(nodes.clock, nodes.silentMs, () =>
     response.destroy(new Error('it has stopped sending')),
   );
   for (;;) {

@@ -1,7 +1,8 @@
 // Sends the requests for files to the nodes' HTTP API. `callServers` chooses the node, as it does for all clients of grp.
 //
-// A node has already retried inside the store before it reports an error of the store. So each node is asked only until
-// it has given such an answer, and the call then fails with that same error, as it would in a node of the program's own.
+// A node has already retried inside the store before it reports an error of the store. So once all nodes have reported one,
+// the call fails with that error, as it would in a node of the program's own. A call also fails when it has made no progress
+// for `patienceMs`.
 import type { IncomingMessage } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { GrpError, systemClock, systemRandom, type Cancel, type Millis, type WaitOptions } from '@grp/core';
@@ -30,8 +31,8 @@ export interface Attempt {
   readonly server: string;
   /** Aborts when the call no longer needs this attempt. */
   readonly signal: AbortSignal;
-  /** Call this while bytes are moving, so that the node is not mistaken for a silent one. */
-  readonly onProgress: () => void;
+  /** Call this with the number of bytes sent so far, so that the node is not mistaken for a silent one. */
+  readonly onProgress: (sentBytes: number) => void;
 }
 
 export type FileRequest = Omit<Request, 'server' | 'options'>;
@@ -56,6 +57,8 @@ export class Nodes {
   readonly clock = systemClock();
   /** How long a request may make no progress. */
   readonly patienceMs: Millis;
+  /** How long a node may be silent before another one is asked. */
+  readonly silentMs: Millis;
   readonly #random = systemRandom();
   readonly #servers: FailoverServers;
   readonly #send: ReturnType<typeof requestSender>;
@@ -67,6 +70,7 @@ export class Nodes {
 
   constructor(options: KvClientOptions) {
     this.patienceMs = options.timeoutMs ?? patienceMsDefault;
+    this.silentMs = Math.min(failoverDefaults.silentMs, this.patienceMs / 3);
     this.#servers = new FailoverServers({ servers: addressesOf(options), random: this.#random });
     this.#send = requestSender({ ...loginOf(options), errorOf });
     this.#log = new FailoverLog(options.logger, this.clock, 'dfs');
@@ -109,13 +113,16 @@ export class Nodes {
     let refusal: GrpError | undefined;
     let lastProblem = 'no node has responded';
     const failure = (problem: string): GrpError => refusal ?? this.unreachable(problem);
+    // Only an attempt that gets further than all before it is progress. Otherwise, retries could go on for ever.
+    let sentBytesMax = 0;
     const givenUp = new AbortController();
     const watchdog = new Watchdog(this.clock, this.patienceMs, () => givenUp.abort(failure(lastProblem)));
 
     const tryAt = async (server: string, over: AbortSignal, notify?: () => void): Promise<Result | Setback> => {
-      const onProgress = (): void => {
+      const onProgress = (sentBytes: number): void => {
         if (over.aborted) return;
-        watchdog.restart();
+        if (sentBytes > sentBytesMax) watchdog.restart();
+        sentBytesMax = Math.max(sentBytesMax, sentBytes);
         notify?.();
       };
       try {
@@ -135,7 +142,7 @@ export class Nodes {
     watchdog.restart();
     const call = callServers<Result>(tryAt, {
       ...failoverDefaults,
-      hedgeMs: failoverDefaults.silentMs,
+      hedgeMs: this.silentMs,
       servers: this.#servers,
       random: this.#random,
       clock: this.clock,

@@ -14,7 +14,7 @@ import {
   outcomeOf,
   YoungGarbage,
 } from '@grp/dfs/internal/client';
-import type { FileStat, FileStream, ListFilesOptions } from '@grp/dfs/node';
+import type { FileStat, FileStream } from '@grp/dfs/node';
 import { download, type Download } from './download.ts';
 import {
   getChecks,
@@ -75,8 +75,9 @@ export function remoteFiles(nodes: Nodes, { onError, logger }: OpenOptions): Nod
         const options = checkCallOptions('read', given, readChecks);
         return inTurn('read', options, (signal) => readWhole(nodes, name, options, signal));
       }),
-    list: (prefix: string | undefined = '', given?: ListFilesOptions) =>
+    list: (start, given) =>
       traced('dfs.list', given, async () => {
+        const prefix = start === undefined ? '' : start;
         checkValue('list', 'prefix', prefix, is.string);
         const { after, limit = 1_000, ...wait } = checkCallOptions('list', given, listChecks);
         const { files, next } = await fetch<Listing>('list', wait, 'ls', { prefix, after, limit });

@@ -60,12 +60,13 @@ async function sha256Of(content: Uint8Array): Promise<string> {
   return digest.digest('hex');
 }
 
-function writeSlices(sent: ClientRequest, content: Uint8Array, onProgress: () => void): void {
-  if (content.length <= sliceBytes) return void sent.end(content);
-  sent.write(content.subarray(0, sliceBytes), (error) => {
+function writeSlices(sent: ClientRequest, content: Uint8Array, onProgress: Attempt['onProgress'], at = 0): void {
+  const end = at + sliceBytes;
+  if (end >= content.length) return void sent.end(content.subarray(at));
+  sent.write(content.subarray(at, end), (error) => {
     if (error) return; // the request reports it
-    onProgress();
-    writeSlices(sent, content.subarray(sliceBytes), onProgress);
+    onProgress(end);
+    writeSlices(sent, content, onProgress, end);
   });
 }
 

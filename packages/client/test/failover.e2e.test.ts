@@ -148,6 +148,18 @@ test('the error on which all nodes agree ends the call', async () => {
   expect(urls).toHaveLength(2);
 });
 
+test('a large put gives up if one node is dead and the other keeps refusing', async () => {
+  const refusingAtEnd: Script = (request, response) =>
+    request.resume().on('end', () => refusing(503, 'DFS_META_NO_QUORUM')(request, response));
+  const { files } = await connect(dying, refusingAtEnd, { timeoutMs: 1_500 });
+  await expect(files.put('a', content)).rejects.toMatchObject({ code: 'DFS_META_NO_QUORUM' });
+}, 20_000);
+
+test('a short timeout still leaves time to ask another node', async () => {
+  const { files } = await connect(hanging, healthy, { timeoutMs: 1_900 });
+  expect(content.equals(await files.read('a'))).toBe(true);
+});
+
 test('a call gives up if no node responds', async () => {
   const { files } = await connect(hanging, hanging, { timeoutMs: 300 });
   await expect(files.read('a')).rejects.toMatchObject({ code: 'DFS_META_UNREACHABLE' });

@@ -16,8 +16,13 @@ export interface RaftMachineOptions<Command, Answer, Query = Command, Result = A
   readonly group: string;
 }
 
-// `replicate` checks the options of the machine.
-const checks = { group: required(is.string), stateMachine: is.anything, codec: is.anything, memory: is.anything };
+// `replicate` checks the machine in detail when the node opens.
+const checks = {
+  group: required(is.string),
+  stateMachine: required(is.objectWith('apply')),
+  codec: is.objectWith('encode', 'decode'),
+  memory: is.objectWith('usedBytes'),
+};
 
 /**
  * Returns a role that replicates a state machine of `openRaft` on all nodes that have the role. Its service has `propose`

@@ -7,6 +7,7 @@
 import { systemClock, systemRandom } from '@grp/core';
 import { isRecord, parseAddress, guardedLogger, opening, settlesWithin, asPassed } from '@grp/core/internal';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
+import { shareKeyring } from '@grp/transport-udp/internal';
 import { forbiddenIn, openDataDir } from '../data/data-dir.ts';
 import { DataDisk } from '../data/data-disk.ts';
 import { History } from '../data/history.ts';
@@ -87,10 +88,12 @@ function isPortTaken(error: unknown): boolean {
 
 /** Makes one attempt to open the node. If a step fails, closes everything that was opened before it. */
 async function assembleOnce(given: HostOptions, parts: HostParts): Promise<Host> {
-  const options = await resolveOptions(await withStoredName(given), parts);
+  const resolved = await resolveOptions(await withStoredName(given), parts);
+  const { keyring, release } = shareKeyring(given.keyFile, resolved.keyring);
+  const options = { ...resolved, keyring };
   const { clock } = parts;
   const { config } = options;
-  const opened: Opened = [];
+  const opened: Opened = [{ what: 'keyring', run: async () => release() }];
   let host: OpenHost | undefined;
   try {
     const contentFolders = contentFoldersOf(options.roles);

@@ -197,6 +197,8 @@ export interface ResolvedOptions<Role extends ListedRole = ListedRole> {
   readonly advertiseReason?: string | undefined;
   /** The cluster keys. Undefined if the node does not encrypt its traffic with other nodes. */
   readonly keyring: Keyring | undefined;
+  /** The keys that `keyFile` listed at the start. A keyring that is shared may have been rotated before that. */
+  readonly listedKeys: readonly Uint8Array[] | undefined;
   /** Whether the option `insecure` or the variable `GRP_INSECURE` is set. */
   readonly isInsecure: boolean;
   /** The DNS names in the options `advertise`, `bind` and `http`. */

@@ -7,7 +7,7 @@ import { dialStreams } from '@grp/transport-udp/internal';
 import { clientChecks, RaftClient, type RaftClientOptions } from '../client/client.ts';
 import { dialer } from '../network/dial.ts';
 import { PeerRequests } from '../network/peer-requests.ts';
-import { clientProtection, keyChecks, protection, type KeyOptions } from './keys.ts';
+import { clientProtection, keyChecks, checkedKeyring, encrypted, type KeyOptions } from './keys.ts';
 
 /** The port to use if an address doesn't name one. */
 const defaultPort = 7_950;
@@ -37,7 +37,7 @@ export async function dialRequests<Value>(
       handlers.onData?.(bytes);
     },
   }));
-  const streams = withHandlers(protection(call, keys)(plain), (to, handlers) => ({
+  const streams = withHandlers(encrypted(plain, checkedKeyring(call, keys)), (to, handlers) => ({
     onOpen() {
       opened.add(to);
       refusingKey.delete(to);
