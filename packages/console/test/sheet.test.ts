@@ -76,7 +76,7 @@ test('each lesson about a group has its own question, which is answered from its
     'gms1-crash: none of them / all of them',
     'gms2-crash: the colours differ / every guarantee is kept',
     'gms3-request: it is lost, and the group continues / it is delivered later',
-    'gms3-loss: one has stopped before a message / the same messages',
+    'gms3-loss: at least one has stopped before a message / the same messages',
     'gms4-takeover: of two, each has a message that the other lacks / no difference',
     'gms4-join: only some of these four / n2, n3, n4 and the new n5',
     'gms4-second-crash: one / all three',

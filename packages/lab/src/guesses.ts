@@ -38,7 +38,11 @@ export const groupGuesses: Readonly<Record<string, GroupGuess>> = {
   },
   'gms3-loss': {
     question: 'What have the other members delivered in the end, compared with the leader?',
-    options: ['the same messages', 'one has skipped a message and continued', 'one has stopped before a message'],
+    options: [
+      'the same messages',
+      'at least one has skipped a message and continued',
+      'at least one has stopped before a message',
+    ],
     answer(report) {
       const [first = [], ...others] = deliveriesOf(report);
       if (others.some((list) => list.some((message, index) => message !== first[index]))) return 1;
@@ -60,7 +64,7 @@ export const groupGuesses: Readonly<Record<string, GroupGuess>> = {
     },
   },
   'gms4-join': {
-    question: 'After the crash, the members ask for more changes. Who delivers them?',
+    question: 'After the crash, the members ask for more changes. Who has them in the end?',
     options: ['n2, n3, n4 and the new n5', 'only some of these four', 'nobody'],
     answer(report) {
       const { length } = continuingWorkers(report);

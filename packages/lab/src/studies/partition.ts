@@ -162,7 +162,13 @@ async function groupSplit(seed: number, { steps }: Plan): Promise<StudyReport> {
 function logSplit(seed: number, plan: Plan): StudyReport {
   // n1 has the highest priority, so that the partition leaves the leader in the minority.
   const priorities = { n1: 5, n2: 4, n3: 3, n4: 2, n5: 1 };
-  const { run, tap, leaders } = watchRaft({ seed, nodeCount: 5, clientCount: 0, priorities });
+  const { run, tap, leaders } = watchRaft({
+    seed,
+    nodeCount: 5,
+    clientCount: 0,
+    priorities,
+    onExecuted: (name, value) => tap.mark(name, 'deliver', value),
+  });
   const { world } = run;
   run.until(() => run.leader() === 'n1', 30_000, 'the election of n1');
   world.runFor(3_000);
@@ -175,9 +181,7 @@ function logSplit(seed: number, plan: Plan): StudyReport {
     if (name === '' || world.state(name) === 'crashed') return;
     tap.mark(name, 'send', value);
     world.node(name).replica.propose(writeOf('colour', value), ({ type }) => {
-      if (type !== 'done') return;
-      tap.mark(name, 'deliver', value);
-      if (world.now < healsAt) accepted[side]++;
+      if (type === 'done' && world.now < healsAt) accepted[side]++;
     });
   };
   const healsAt = startsAt + splitMs;

@@ -12,8 +12,9 @@
 // r3 and r2, and gets the old value, although ann's read has already finished.
 //
 // A run returns "facts", which are labelled results for the user to read, and a trace for the space-time diagram. The
-// `tap` records that trace: the messages, and "marks" for other events. The events are scripted in `run` (`isStory`),
-// so the user's "plan" only adds faults and changes N, W or R.
+// `tap` records that trace: the messages, and "marks" for other events. The result of a read or write is a `state`
+// mark, because the page expects the `deliver` marks of all processes to form one order. The events are scripted in
+// `run` (`isStory`), so the user's "plan" only adds faults and changes N, W or R.
 import type { Address } from '@grp/core';
 import { createWorld, OperationHistory, TypedMessages, type Host, type TypedTransport, type World } from '@grp/sim';
 import { checkLinearizability, registerModel } from '@grp/sim/checkers';
@@ -77,7 +78,7 @@ export const quorumStudy: LabStudy = {
       return reads.filter((value) => value === 'new').length;
     },
     // The diagram gives the answer away when ben's first read returns.
-    toldAt: (report) => firstMark(report, ({ mark, lane }) => mark === 'deliver' && lane === 'ben'),
+    toldAt: (report) => firstMark(report, ({ mark, lane }) => mark === 'state' && lane === 'ben'),
   },
   seed: 1,
   variant: 'w2r2',
@@ -149,7 +150,7 @@ class Copies {
     this.tap.mark('writer', 'send', `write ${held.value}`);
     this.#put('writer', held, () => {
       operation.ok();
-      this.tap.mark('writer', 'deliver', 'confirmed');
+      this.tap.mark('writer', 'state', 'confirmed');
       const value = `${Math.round(this.world.now - since)} ms`;
       // Version 1 only sets up the old value, before the trace starts.
       if (held.version > 1) this.facts.push({ what: 'confirmed to the writer after', value });
@@ -166,7 +167,7 @@ class Copies {
     this.tap.mark(reader, 'send', 'read');
     const end = ({ value }: Versioned): void => {
       operation.ok(value);
-      this.tap.mark(reader, 'deliver', value);
+      this.tap.mark(reader, 'state', value);
       this.facts.push({ what: `${reader} reads, ${sinceMs} ms after the write began`, value });
     };
     this.#ask(reader, { type: 'get' }, (message) => {

@@ -144,6 +144,8 @@ function runPriorities(variant: string, seed: number, plan = storyPlan): StudyRe
 
 /** A slow disk takes up to this much longer for each sync. */
 const slowMs = 400;
+/** A write that waits for no slow disk is confirmed within this time. It needs one round trip and a fast sync. */
+const fastWriteMs = 10;
 
 /**
  * Each `multicast` is a write. The plan writes with no slow disk, with one and with two. It then cuts the power of all
@@ -178,15 +180,25 @@ export const diskStudy: LabStudy = {
   question:
     'A log has three servers. First the disk of n3 becomes slow, and later the disk of n2, too. Then all servers lose their power, and n2 and n3 come back. Which writes take longer? What changes if a server responds before the entry is on its disk?',
   explanation:
-    'One slow disk of three costs nothing: a write is confirmed when it is on the disks of a majority, and the leader with one follower is a majority. With two slow disks, every write waits for one of them. A server that does not wait for its disk is fast again, but then confirmed writes may be on one disk only, or on none. After the power cut, the two servers that come back do not have these writes, and they are a majority. Under "disk", no confirmed write is lost, because every majority contains a server that has it on disk.',
+    'One slow disk of three costs nothing: a write is confirmed when it is on the disks of a majority, and the leader with one follower is a majority. With two slow disks, every write waits for one of them. A server that does not wait for its disk is fast again, but then confirmed writes may be on one disk only, or on none. After the power cut, the two servers that come back are a majority, so a write that neither of them has is lost. Under "disk", no confirmed write is lost, because every majority contains a server that has it on disk.',
   guess: {
     question: 'Which writes are slow, and is one lost that was confirmed?',
     options: [
       'from the first slow disk on all wait; none is lost',
       'with two slow disks they wait; none is lost',
-      'none waits; one is lost',
+      'none waits; at least one is lost',
+      'none waits; none is lost',
     ],
-    answer: (report) => (factOf(report, 'confirmed and lost') === 'none' ? 1 : 2),
+    answer(report) {
+      const waits = (write: string): boolean => {
+        const [, afterMs = Infinity] = /^confirmed after ([\d.]+)/.exec(factOf(report, `${write},`)) ?? [];
+        return Number(afterMs) > fastWriteMs;
+      };
+      // w3 and w4 are written with one slow disk, and w5 and w6 with two.
+      if (['w3', 'w4'].every(waits)) return 0;
+      if (['w5', 'w6'].some(waits)) return 1;
+      return factOf(report, 'confirmed and lost') === 'none' ? 3 : 2;
+    },
     // The diagram gives the answer away when the first write is applied after a disk has become slow.
     toldAt(report) {
       const slowAt = firstMark(report, ({ label }) => label.startsWith('slow disk'));
@@ -356,8 +368,9 @@ function runLogPlan({ plan, title, variant, seed, rules, config = {}, isFresh = 
       } else if (step.type === 'restart') {
         if (!isKnown || world.state(step.node) !== 'crashed') return;
         executed.delete(step.node);
-        run.restart(step.node);
+        // The mark comes first, because the server may apply entries of its log while it starts.
         tap.mark(step.node, 'state', 'restarted');
+        run.restart(step.node);
         run.storage(step.node).setTrouble({ slowMs: diskDelaysMs.get(step.node) ?? 0 });
       } else if (step.type === 'slow-disk') {
         if (!isKnown) return;
