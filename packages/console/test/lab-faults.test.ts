@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { momentAt } from '../src/lab/moment.ts';
 import { behindOf } from '../src/lab/orders.ts';
 import type { Shown } from '../src/lab/shown.ts';
+import { ordersVerdict, wallVerdict } from '../src/lab/verdicts.ts';
 import { buttonsAt, lesson, press, problemsOf } from './support/fault-buttons.ts';
 
 const wall = ({ timeline }: Shown) => momentAt(timeline, Infinity).workers;
@@ -25,6 +26,26 @@ describe('a cut under the real protocol', () => {
     expect(new Set(wall(healed).map(({ colour }) => colour)).size).toBe(1);
   });
 
+  test('excludes the member, whose deliveries do not count until it is back', async () => {
+    const cut = await press(await lesson('gms1-calm', 'full'), 'cut it off', 'n1', 20);
+    expect(wall(cut).map(({ isExcluded }) => isExcluded)).toEqual([true, false, false, false]);
+    expect(wall(cut).filter(({ leads }) => leads)).toHaveLength(1);
+    expect(wallVerdict(cut, Infinity)).toEqual({ kind: 'well', text: 'all members the same' });
+    expect(ordersVerdict(cut)).toMatchObject({ isWell: true, text: expect.stringContaining('has excluded n1,') });
+
+    const healed = await press(cut, 'heal all cuts and splits', 'n1', 1_000);
+    expect(healed.diagram.instants.filter((at) => wallVerdict(healed, at).kind === 'broken')).toEqual([]);
+    expect(wallVerdict(healed, Infinity).text).toBe('all the same');
+    expect(ordersVerdict(healed).text).toBe('All that live have delivered the same, in the same order.');
+  });
+
+  test('excludes nobody if no side has a majority, and those who wait are not at fault', async () => {
+    const one = await press(await lesson('gms1-calm', 'full'), 'cut it off', 'n1', 20);
+    const two = await press(one, 'cut it off', 'n2', 20);
+    expect(wall(two).filter(({ isExcluded }) => isExcluded)).toEqual([]);
+    expect([wallVerdict(two, Infinity).kind, ordersVerdict(two).isWell]).toEqual(['ahead', true]);
+  });
+
   test('is not noticed if it is short', async () => {
     const cut = await press(await lesson('gms1-calm', 'full'), 'cut it off', 'n1', 20);
     const healed = await press(cut, 'heal all cuts and splits', 'n1', 100);
@@ -37,6 +58,23 @@ describe('a cut under the real protocol', () => {
     const both = await press(cut, 'others suspect it wrongly', 'n4', 300);
     expect(wall(both)[0]?.view).toBeGreaterThan(wall(both)[3]?.view ?? Infinity);
   });
+});
+
+test('two leaders of a textbook level are a fault, and neither is excluded', async () => {
+  const split = await lesson('gms4-suspicion', 'gms4');
+  expect(wall(split).filter(({ isExcluded }) => isExcluded)).toEqual([]);
+  expect([wallVerdict(split, Infinity).text, ordersVerdict(split).isWell]).toEqual(['they differ', false]);
+});
+
+test('the wall tells a member that lags from one that never catches up', async () => {
+  const stuck = await lesson('gms3-loss', 'gms3');
+  expect(wallVerdict(stuck, stuck.until / 2).kind).toBe('ahead');
+  expect(wallVerdict(stuck, stuck.until)).toEqual({ kind: 'broken', text: 'they differ, and end 54 changes apart' });
+  expect(ordersVerdict(stuck)).toMatchObject({ isWell: false, text: expect.stringContaining('nothing more') });
+});
+
+test('reads and writes of replicas have no order of delivery', async () => {
+  expect((await lesson('quorum', 'write-back')).orders.length).toBe(0);
 });
 
 test('a member that is paused during a crash hears of it afterwards', async () => {

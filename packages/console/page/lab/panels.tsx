@@ -8,14 +8,15 @@
 // A "run" is a simulation or a recording of real nodes, and is complete before it is shown (`shown`). A panel that
 // follows the time cursor (`store.at`) just looks up the state at that time, with the functions in ../../src/lab. Each
 // process has a "lane" in the diagram, and each guarantee has a "checker" that reports its violations.
-import { listText, plural } from '@grp/core/internal';
+import { plural } from '@grp/core/internal';
 import type { JSX } from 'preact';
 import type { LabRequest } from '../../src/lab/catalogue.ts';
 import { differenceOf, type Outcome, outcomeRows } from '../../src/lab/compare.ts';
 import { momentAt, type WorkerAt } from '../../src/lab/moment.ts';
-import { atPlace, behindOf, type Orders } from '../../src/lab/orders.ts';
+import { atPlace, type Orders } from '../../src/lab/orders.ts';
 import { checksAt } from '../../src/lab/simulation.ts';
 import type { Shown } from '../../src/lab/shown.ts';
+import { exclusionText, ordersVerdict, wallVerdict } from '../../src/lab/verdicts.ts';
 import { Crown, Verdict } from '../icons.tsx';
 import { Columns, Panel } from '../panel.tsx';
 import type { LabStore } from './store.ts';
@@ -27,25 +28,26 @@ export interface PanelProps {
 
 /**
  * The "wall of colours" at the cursor. Each member runs a "worker", whose colour changes with every delivered message.
- * Members that have delivered the same sequence therefore show the same colour. A member that merely lags behind is not
- * treated as different: `isEqual` stays true, and `behind` is how many messages ("changes") the slowest member lacks.
+ * Members that have delivered the same sequence therefore show the same colour.
  */
 export function WallPanel({ store, shown }: PanelProps): JSX.Element {
-  const { workers, isEqual, behind } = momentAt(shown.timeline, store.at.value);
+  const { workers } = momentAt(shown.timeline, store.at.value);
+  const { kind, text } = wallVerdict(shown, store.at.value);
+  const excluded = workers.filter(({ isExcluded }) => isExcluded).map(({ node }) => node);
   return (
     <Panel
       id="wall"
       title="Wall of colours"
       end={
         <span class="end lamp">
-          <Verdict kind={isEqual ? (behind === 0 ? 'well' : 'ahead') : 'broken'} />
-          {isEqual ? (behind === 0 ? 'all the same' : `same so far, ${plural(behind, 'change')} apart`) : 'they differ'}
+          <Verdict kind={kind} />
+          {text}
         </span>
       }
     >
       <ul class="wall">
         {workers.map((worker) => (
-          <li key={worker.node} data-state={worker.state}>
+          <li key={worker.node} data-state={worker.isExcluded ? 'excluded' : worker.state}>
             <div class="paint" style={{ background: worker.colour }}>
               {worker.leads && <Crown label="leads" />}
             </div>
@@ -59,6 +61,11 @@ export function WallPanel({ store, shown }: PanelProps): JSX.Element {
           </li>
         ))}
       </ul>
+      {excluded.length > 0 && (
+        <p class="key">
+          {exclusionText(excluded)} An excluded process gets the state of the group when it joins again.
+        </p>
+      )}
     </Panel>
   );
 }
@@ -67,7 +74,8 @@ export function WallPanel({ store, shown }: PanelProps): JSX.Element {
  * Describes a worker's state. For a running worker, that is the number of its membership view, and how many messages it
  * has received but not yet delivered.
  */
-function stateWords({ state, view, waiting }: WorkerAt): string {
+function stateWords({ state, view, waiting, isExcluded }: WorkerAt): string {
+  if (isExcluded) return 'excluded';
   if (state !== 'running') return state;
   return waiting > 0 ? `view ${view ?? '–'}, ${waiting} held back` : `view ${view ?? '–'}`;
 }
@@ -80,19 +88,13 @@ const placesShown = 9;
  * in the order of delivery, counted from 1. A process that started from a transferred state has no deliveries for the
  * first `base` places, and shows "(state)" there.
  */
-export function OrdersPanel({ store, shown: { orders, result, diagram } }: PanelProps): JSX.Element {
-  const { divergence } = result;
+export function OrdersPanel({ store, shown }: PanelProps): JSX.Element {
+  const { orders, diagram } = shown;
   const at = store.at.value;
-  // Prefer the simulation's own verdict (`divergence`), which comes with an explanation. Otherwise use the first place
-  // at which two surviving processes differ.
-  const divergesAt = divergence?.position ?? orders.divergesAt;
+  const { isWell, text, divergesAt } = ordersVerdict(shown);
   return (
     <Panel id="orders" title="Orders of delivery" note={plural(orders.length, 'place')}>
-      <p
-        class={`sentence ${divergesAt === undefined && orders.lastWords === undefined && behindOf(orders).length === 0 ? 'well' : ''}`}
-      >
-        {divergence?.sentence ?? describeOrders(orders, divergesAt)}
-      </p>
+      <p class={`sentence ${isWell ? 'well' : ''}`}>{text}</p>
       <div class="orders" tabIndex={0} role="group" aria-labelledby="orders-title">
         <table>
           <thead>
@@ -132,30 +134,6 @@ export function OrdersPanel({ store, shown: { orders, result, diagram } }: Panel
       <p class="key">In brackets: not yet delivered at the cursor.</p>
     </Panel>
   );
-}
-
-/**
- * Says in a sentence whether the processes delivered in the same order. Used if the run has no explanation of its own.
- * `lastWords` is a delivery by a crashed process that differs from what the survivors delivered at that place.
- */
-function describeOrders(orders: Orders, divergesAt: number | undefined): string {
-  const { rows, lastWords } = orders;
-  if (rows.every(({ isCrashed }) => isCrashed)) return 'All processes have crashed.';
-  if (divergesAt === undefined) {
-    const behind = behindOf(orders);
-    const same =
-      behind.length === 0
-        ? 'All that live have delivered the same, in the same order'
-        : `No two that live disagree on a place, but ${listText(behind)} ${behind.length === 1 ? 'has' : 'have'} delivered less than the others`;
-    if (lastWords === undefined) return `${same}.`;
-    const { node, place, label } = lastWords;
-    return `${same}. But ${node}, which died, had delivered ${label} at place ${place}, and they have something else there.`;
-  }
-  const clauses = rows.flatMap((row) => {
-    const label = atPlace(row, divergesAt)?.label;
-    return label === undefined ? [] : [`${row.node} delivered ${label}`];
-  });
-  return `At place ${divergesAt} the orders part: ${listText(clauses)}.`;
 }
 
 /** A table of the measurements that the lesson took during the run. */
@@ -318,9 +296,10 @@ export function ComparePanel({ store, kept, shown }: CompareProps): JSX.Element 
 
 /** Collects the results that `ComparePanel` compares: broken guarantees, final colours, and measurements. */
 function outcomeOf({ result, timeline, diagram }: Shown): Outcome {
-  const colours = momentAt(timeline, diagram.endsAt).workers.flatMap(({ node, colour, count, state }) =>
-    count === 0 ? [] : [{ what: `${node} shows`, value: `${colour} after ${plural(count, 'change')}, ${state}` }],
-  );
+  const colours = momentAt(timeline, diagram.endsAt).workers.flatMap(({ node, colour, count, state, isExcluded }) => {
+    const value = `${colour} after ${plural(count, 'change')}, ${isExcluded ? 'excluded' : state}`;
+    return count === 0 ? [] : [{ what: `${node} shows`, value }];
+  });
   const messages = { what: 'messages sent', value: String(diagram.messages.length) };
   return {
     broken: [...new Set(result.violations.map(({ checker }) => checker))],

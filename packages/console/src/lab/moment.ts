@@ -19,17 +19,21 @@ export interface WorkerAt {
   readonly leads: boolean;
   /** A worker is `outside` until it installs its first view. */
   readonly state: 'running' | 'paused' | 'crashed' | 'outside';
+  /** Whether the group has moved on to a view without this worker, and the worker has not joined again. */
+  readonly isExcluded: boolean;
   /** The number of changes that the worker has received but not yet delivered. */
   readonly waiting: number;
 }
 
-/** The wall at an instant. A worker is called "living" if it is running or paused. */
+/** The wall at an instant. A worker is called "living" if it is running or paused, and not excluded. */
 interface Moment {
   readonly workers: readonly WorkerAt[];
   /** Whether each pair of living workers had the same colour after the last change that both have delivered. */
   readonly isEqual: boolean;
   /** How many changes the slowest living worker is behind the fastest. */
   readonly behind: number;
+  /** Whether no worker's count changes in the rest of the run, so that a worker that is behind stays behind. */
+  readonly isFinal: boolean;
 }
 
 /** Maps the name of each worker to all the states that it went through, in order of time. */
@@ -75,6 +79,7 @@ export function momentAt(timeline: Timeline, at: number): Moment {
     workers,
     isEqual: living.every((one, index) => living.slice(index + 1).every((other) => agree(one, other))),
     behind: living.length === 0 ? 0 : Math.max(...counts) - Math.min(...counts),
+    isFinal: positions.every(({ steps, index }) => steps[index]?.worker.count === steps.at(-1)?.worker.count),
   };
 }
 
@@ -103,21 +108,27 @@ function colourAfter({ steps, index }: TrackPosition, count: number): string | u
 }
 
 function isLiving(worker: WorkerAt | undefined): boolean {
-  return worker?.state === 'running' || worker?.state === 'paused';
+  return (worker?.state === 'running' || worker?.state === 'paused') && !worker.isExcluded;
 }
 
 /**
- * Applies a crash, a delivery or a new view to a worker. Any other mark that has a colour and a count (`worker`) means
- * that the member has received the group's state.
+ * Applies a crash, a delivery, a new view or an exclusion to a worker. Any other mark that has a colour and a count
+ * (`worker`) means that the member has received the group's state.
  */
 function applyMark(track: Track | undefined, event: SpaceTimeEvent & { readonly type: 'mark' }): void {
   if (track === undefined) return;
   const { at, view, worker, label } = event;
-  if (event.mark === 'crash') track.change(at, { state: 'crashed', leads: false });
+  if (event.mark === 'crash') track.change(at, { state: 'crashed', leads: false, isExcluded: false });
   else if (event.mark === 'deliver') track.deliver(label, at, worker);
+  else if (isExclusion(event)) track.change(at, { isExcluded: true, leads: false });
   else if (view !== undefined) {
-    track.change(at, { view: view.id, leads: view.members[0] === event.lane, state: 'running' });
+    track.change(at, { view: view.id, leads: view.members[0] === event.lane, state: 'running', isExcluded: false });
   } else if (worker !== undefined) track.change(at, worker);
+}
+
+/** Whether a mark says that the group has excluded its process. The process's next `view` mark ends the exclusion. */
+export function isExclusion({ mark, view }: SpaceTimeEvent & { readonly type: 'mark' }): boolean {
+  return mark === 'trouble' && view !== undefined;
 }
 
 /** Collects the states of one worker while `timelineOf` replays the events. */
@@ -129,7 +140,7 @@ class Track {
 
   constructor(node: string) {
     const worker = { node, colour: '#000000', count: 0, view: undefined, leads: false, waiting: 0 };
-    this.steps = [{ at: -Infinity, worker: { ...worker, state: 'outside' } }];
+    this.steps = [{ at: -Infinity, worker: { ...worker, state: 'outside', isExcluded: false } }];
   }
 
   receive(label: string, at: number): void {

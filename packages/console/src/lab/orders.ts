@@ -4,13 +4,15 @@
 // The table is computed from the run's "marks", such as deliveries and crashes. A mark's `lane` is the name of its
 // process, and a delivered message, or "change", is identified by its `label`.
 import type { SpaceTimeEvent } from '@grp/lab/trace';
+import { isExclusion } from './moment.ts';
 
 /** The deliveries of one process, in order. */
 interface Row {
   readonly node: string;
   /** How many changes were already in the state that the process received on joining. `deliveries` has the rest. */
   base: number;
-  isCrashed: boolean;
+  /** Only the deliveries of a process that is `living` at the end of the run have to agree with those of the others. */
+  fate: 'living' | 'crashed' | 'excluded';
   readonly deliveries: { readonly label: string; readonly at: number }[];
 }
 
@@ -18,7 +20,7 @@ export interface Orders {
   readonly rows: readonly Readonly<Row>[];
   /** The number of places in the longest row. */
   readonly length: number;
-  /** The first place at which two processes that have not crashed delivered different messages. */
+  /** The first place at which two living processes delivered different messages. */
   readonly divergesAt: number | undefined;
   /**
    * A message that a crashed process delivered at a place where the survivors delivered a different one. It is set only
@@ -30,17 +32,19 @@ export interface Orders {
 /** Lists the deliveries of each process over the whole run, and compares them. */
 export function ordersOf(events: readonly SpaceTimeEvent[], lanes: readonly string[]): Orders {
   const rows = new Map<string, Row>();
-  for (const node of lanes) rows.set(node, { node, base: 0, isCrashed: false, deliveries: [] });
+  for (const node of lanes) rows.set(node, { node, base: 0, fate: 'living', deliveries: [] });
   for (const event of events) {
     if (event.type !== 'mark') continue;
     const row = rows.get(event.lane);
     if (row === undefined) continue;
-    if (event.mark === 'crash') row.isCrashed = true;
+    if (event.mark === 'crash') row.fate = 'crashed';
+    else if (isExclusion(event)) row.fate = 'excluded';
+    else if (event.view !== undefined) row.fate = 'living';
     else if (event.mark === 'deliver') row.deliveries.push({ label: event.label, at: event.at });
     else if (event.mark === 'state') {
       // The process has received or restored a state, which replaces whatever it had delivered before.
       row.base = event.worker?.count ?? 0;
-      row.isCrashed = false; // A Raft server also reports a `state` mark when it restarts.
+      if (row.fate === 'crashed') row.fate = 'living'; // A Raft server reports a `state` mark when it restarts.
       row.deliveries.length = 0;
     }
   }
@@ -52,7 +56,7 @@ export function ordersOf(events: readonly SpaceTimeEvent[], lanes: readonly stri
 
 /** Returns the surviving processes that have delivered less than another survivor by the end of the run. */
 export function behindOf({ rows }: Orders): readonly string[] {
-  const living = rows.filter(({ isCrashed }) => !isCrashed);
+  const living = rows.filter(({ fate }) => fate === 'living');
   const lengthOf = ({ base, deliveries }: Readonly<Row>): number => base + deliveries.length;
   const longest = Math.max(0, ...living.map(lengthOf));
   return living.filter((row) => lengthOf(row) < longest).map(({ node }) => node);
@@ -67,7 +71,7 @@ export function atPlace(
 }
 
 function firstDifference(rows: readonly Row[], length: number): number | undefined {
-  const living = rows.filter(({ isCrashed, deliveries, base }) => !isCrashed && (deliveries.length > 0 || base > 0));
+  const living = rows.filter(({ fate, deliveries, base }) => fate === 'living' && (deliveries.length > 0 || base > 0));
   for (let place = 1; place <= length; place++) {
     const labels = living.map((row) => (place <= row.base ? undefined : atPlace(row, place)?.label));
     const distinct = new Set(labels.filter((label) => label !== undefined));
@@ -77,8 +81,8 @@ function firstDifference(rows: readonly Row[], length: number): number | undefin
 }
 
 function findLastWords(rows: readonly Row[]): Orders['lastWords'] {
-  const living = rows.filter(({ isCrashed }) => !isCrashed);
-  for (const row of rows.filter(({ isCrashed }) => isCrashed)) {
+  const living = rows.filter(({ fate }) => fate === 'living');
+  for (const row of rows.filter(({ fate }) => fate === 'crashed')) {
     for (const [index, { label }] of row.deliveries.entries()) {
       const place = row.base + index + 1;
       const others = living.flatMap((one) => atPlace(one, place)?.label ?? []);

@@ -39,7 +39,10 @@ export interface Mark extends InLane {
    * whose colour changes with each delivered message.
    */
   readonly worker?: { readonly colour: string; readonly count: number };
-  /** For `view`: the new view. Its first member is the leader. */
+  /**
+   * For `view`: the new view. Its first member is the leader. For `trouble`: the view with which the group has excluded
+   * this process.
+   */
   readonly view?: { readonly id: number; readonly members: readonly string[] };
 }
 

@@ -26,7 +26,7 @@ export const slowFiles: readonly string[] = [
   'packages/swim/test/hostile-streams.test.ts',
   // The simulator and the lab, as used from the command line, the web console and the examples
   'packages/cli/test/{sim,lab}.test.ts',
-  'packages/console/test/{lab,lab-faults}.test.ts',
+  'packages/console/test/{lab,lab-answers,lab-faults}.test.ts',
   'packages/lab/test/{examples,stories,plan-faults,browser}.test.ts',
   'packages/sim/test/conformance-broken.test.ts',
 ];

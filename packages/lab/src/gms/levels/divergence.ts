@@ -34,7 +34,7 @@ export interface LeaderSend {
 /** The deliveries of one worker. */
 export interface WorkerRow {
   readonly node: string;
-  /** Whether the worker has joined the group and has not crashed. */
+  /** Whether the worker has joined the group, and has neither crashed nor been excluded. */
   readonly isLiving: boolean;
   /** How many changes the worker received by state transfer. `messages[0]` is at position `base + 1`. */
   readonly base: number;
@@ -195,6 +195,8 @@ export interface WorkerReport {
   readonly state: 'running' | 'paused' | 'crashed';
   /** The last view that its member installed, or undefined if it never joined. */
   readonly view: { readonly id: number; readonly members: readonly string[] } | undefined;
+  /** Whether it lives, but a majority has moved on to a view without it. Only the level `full` excludes members. */
+  readonly isExcluded: boolean;
   readonly leads: boolean;
   /** The worker's colour, as `#rrggbb`. */
   readonly colour: string;
@@ -214,7 +216,7 @@ export interface LabReport {
   /** The sends that a `crash-after-sends` step counts, in order of time. */
   readonly sends: readonly LeaderSend[];
   readonly workers: readonly WorkerReport[];
-  /** Undefined if all surviving workers have delivered the same changes in the same order. */
+  /** Undefined if all surviving workers that are not excluded have delivered the same changes in the same order. */
   readonly divergence: Divergence | undefined;
   readonly figures: {
     /** How many changes the workers multicast. */

@@ -243,7 +243,10 @@ export class LabRun implements PlannedSystem {
       addressOf: (other) => world().address(other, levelPort),
       nameOf: (address) => this.#names.get(address) ?? '?',
       tell: (report) => {
-        if (!this.#log.crashed.has(name)) this.#log.tell(name, this.#now, report);
+        if (this.#log.crashed.has(name)) return;
+        this.#log.tell(name, this.#now, report);
+        // Under a textbook level, any member can install a view of its own, so no view speaks for the whole group.
+        if (report.type === 'install' && this.#options.needsMajority) this.#log.markExcluded();
       },
       sent: () => this.#afterSend(name),
       isAlive: () => !this.#log.crashed.has(name),
@@ -253,13 +256,11 @@ export class LabRun implements PlannedSystem {
   /** Says why the group cannot be expected to have recovered at the end of the run, or returns undefined. */
   #obstacle(): string | undefined {
     const { plan, needsMajority } = this.#options;
-    const { members, crashed } = this.#log;
+    const { newestView: last, crashed } = this.#log;
     // A textbook level never backs off, so a lossy link does not excuse it unless it loses everything.
     if (!needsMajority) return lastingFault(this.world, plan.steps, 0.99);
     const lasting = lastingFault(this.world, plan.steps);
     if (lasting !== undefined) return lasting;
-    const views = [...members.values()].flatMap(({ view }) => view ?? []);
-    const last = views.toSorted((a, b) => a.id - b.id).at(-1);
     const livingCount = last?.members.filter((node) => !crashed.has(node)).length ?? 0;
     if (last !== undefined && livingCount * 2 <= last.members.length) {
       return `view ${last.id} has lost its majority (${livingCount} of ${last.members.length} are left), so the group waits`;
@@ -284,9 +285,9 @@ export class LabRun implements PlannedSystem {
       .filter(({ checker }) => unchecked === undefined || !progressCheckers.includes(checker));
     const { events } = this.#tap.trace('', this.#beganAt);
     const { orders, crashed, reached } = log;
-    const rows = [...log.members].map(([node, { base, row: messages, view }]) => ({
+    const rows = [...log.members].map(([node, { base, row: messages, view, isExcluded }]) => ({
       node,
-      isLiving: !log.crashed.has(node) && view !== undefined,
+      isLiving: !log.crashed.has(node) && view !== undefined && !isExcluded,
       base,
       messages,
     }));
@@ -311,16 +312,26 @@ export class LabRun implements PlannedSystem {
   }
 
   #worker(node: string): WorkerReport {
-    const { worker, view } = this.#log.of(node);
+    const { worker, view, isExcluded } = this.#log.of(node);
     const state = this.world.state(node);
-    const leads = state === 'running' && this.world.node(node).isLeader;
-    return { node, state, view, leads, colour: hexOf(worker), count: worker.count };
+    const leads = state === 'running' && !isExcluded && this.world.node(node).isLeader;
+    return {
+      node,
+      state,
+      view,
+      isExcluded: isExcluded && state !== 'crashed',
+      leads,
+      colour: hexOf(worker),
+      count: worker.count,
+    };
   }
 }
 
 /** What the run knows about one member from its reports. */
 interface MemberLog {
   view: GroupView | undefined;
+  /** Whether the group has moved on to a view without this member. */
+  isExcluded: boolean;
   worker: WorkerState;
   /** How many changes the member received with its latest state transfer. */
   base: number;
@@ -361,10 +372,29 @@ export class RunLog {
   of(node: string): MemberLog {
     let member = this.members.get(node);
     if (member === undefined) {
-      member = { view: undefined, worker: freshWorker, base: 0, row: [], waiting: new Set() };
+      member = { view: undefined, isExcluded: false, worker: freshWorker, base: 0, row: [], waiting: new Set() };
       this.members.set(node, member);
     }
     return member;
+  }
+
+  /** The view with the highest id that any member has installed. */
+  get newestView(): GroupView | undefined {
+    const views = [...this.members.values()].flatMap(({ view }) => view ?? []);
+    return views.toSorted((a, b) => a.id - b.id).at(-1);
+  }
+
+  /**
+   * Marks the living members that the newest view leaves out. A member that is cut off cannot report this itself,
+   * because it learns of its exclusion only after the repair.
+   */
+  markExcluded(): void {
+    const { id, members } = this.newestView as GroupView;
+    for (const [node, member] of this.members) {
+      if (member.view === undefined || member.isExcluded || members.includes(node) || this.crashed.has(node)) continue;
+      member.isExcluded = true;
+      this.#tap.mark(node, 'trouble', `left out of view ${id}`, { view: { id, members } });
+    }
   }
 
   /** Discards the diagram of the group's formation, and starts it afresh with each member's current view. */
@@ -411,6 +441,7 @@ export class RunLog {
     if (report.sequence !== undefined) this.reached.set(node, report.sequence);
     if (report.type === 'install') {
       member.view = report.view;
+      member.isExcluded = false;
       this.history.record({ type: 'install', at, node, view: report.view, ...sequenceField });
       this.#showView(node, report.view);
       this.#note(`${node} view ${report.view.id} ${report.view.members.join()}`);
