@@ -25,7 +25,8 @@ describe('lab run', () => {
     expect(stdout).toMatch(/n2 +running +2: n2,n3,n4 +yes +6 +#54a562/);
     expect(stdout).toContain('The living workers delivered different changes.');
     expect(stdout).toContain('Violated, as the lesson expects of gms2');
-    expect(stdout).toContain('lab run gms2-crash --level gms3');
+    expect(stdout).toContain('These levels keep every guarantee here: gms3, gms4, full.');
+    expect(stdout).toMatch(/lab run gms2-crash --level gms3$/m);
     for (const line of stdout.split('\n')) expect(line.length).toBeLessThanOrEqual(100);
   });
 
@@ -52,7 +53,7 @@ describe('lab run', () => {
       violations: expect.arrayContaining([expect.objectContaining({ checker: 'virtual synchrony' })]),
       divergence: { position: 3, messages: ['n1-3', 'n2-1'], sentence: expect.stringContaining('n1 crashed') },
       workers: [
-        { node: 'n1', state: 'crashed', leads: false, changes: 2 },
+        { node: 'n1', state: 'crashed', excluded: false, leads: false, changes: 2 },
         { node: 'n2', state: 'running', leads: true, colour: '#54a562', view: { id: 2, members: ['n2', 'n3', 'n4'] } },
         { node: 'n3', colour: '#0a9805' },
         { node: 'n4', colour: '#0a9805' },
@@ -70,6 +71,8 @@ describe('lab run', () => {
     const { code, stdout } = await grp('lab', 'run', 'gms4-second-crash', '--seed', '1');
     expect(code).toBe(0);
     expect(stdout.replaceAll('\n', ' ')).toContain('With seed 2, gms4 violates some.');
+    expect(stdout).not.toContain('every guarantee here');
+    expect(stdout).toContain('lab run gms4-second-crash --level gms2 --seed 1');
   });
 
   test('--rows keeps what matters', async () => {
@@ -172,6 +175,7 @@ describe('lab replay', () => {
   const cutOff = ['n2', 'n3', 'n4'].map((peer) => ({ type: 'cut', at: 20, node: 'n1', peer }));
   test.each([
     ['gms1-calm', 'full', cutOff, 'Progress was not checked, because the link n1 – n2 is never repaired.'],
+    ['gms1-calm', 'full', cutOff, 'All living workers that are not excluded delivered the same changes.'],
     ['gms1-calm', 'gms1', [{ type: 'crash', at: 20, node: 'n1' }], 'Violated by gms1 under this plan'],
     ['suspicion', 'suspicion', cutOff, 'Violated by suspicion under this plan'],
   ])('%s under %s with more faults blames neither grp nor the lesson', async (scenario, level, more, words) => {
@@ -252,7 +256,9 @@ describe('studies', () => {
     const recording = { schema: 'grp.lab.recording/1', scenario: 'disk', level: 'memory', seed: 1, plan };
     writeFileSync(file, JSON.stringify(recording));
     const { code, lines } = await grp('lab', 'replay', file, '--json');
-    expect([code, lines[0]]).toMatchObject([0, { scenario: 'disk', verdict: 'kept' }]);
+    expect([code, lines[0]]).toMatchObject([0, { scenario: 'disk', verdict: 'kept', question: null, expected: [] }]);
+    // The lesson's texts, and what it knows about its other rules, are about its own plan.
+    expect((await grp('lab', 'replay', file)).stdout).not.toMatch(/Question|Answer|every guarantee here|Compare/);
     const unknown = { ...plan, steps: [{ type: 'crash', at: 5, node: 'n9' }] };
     writeFileSync(file, JSON.stringify({ ...recording, plan: unknown }));
     expect(await grp('lab', 'replay', file)).toMatchObject({

@@ -26,9 +26,11 @@ import type { SeedRun } from './trace-files.ts';
  */
 export function lessonDocument(
   schema: 'grp.lab.run/1' | 'grp.lab.replay/1',
-  { recording, report, lesson, verdict }: LessonRun,
+  run: LessonRun,
   { events = false }: { readonly events?: boolean } = {},
 ) {
+  const { recording, report, verdict } = run;
+  const lesson = unchangedLesson(run);
   const { group, facts, trace, traceHash } = report;
   return document(schema, {
     scenario: recording.scenario,
@@ -46,9 +48,10 @@ export function lessonDocument(
       node: node ?? null,
     })),
     divergence: group?.divergence ?? null,
-    workers: (group?.workers ?? []).map(({ node, state, view, leads, colour, count }) => ({
+    workers: (group?.workers ?? []).map(({ node, state, isExcluded, view, leads, colour, count }) => ({
       node,
       state,
+      excluded: isExcluded,
       view: view === undefined ? null : { id: view.id, members: view.members },
       leads,
       colour,
@@ -59,6 +62,11 @@ export function lessonDocument(
     traceHash,
     ...(events && { events: trace.events }),
   });
+}
+
+/** Returns the lesson, unless the run has another plan, to which its question, answer and `expect` don't apply. */
+function unchangedLesson({ lesson, hasOriginalPlan }: LessonRun): Lesson | undefined {
+  return hasOriginalPlan ? lesson : undefined;
 }
 
 /** Returns an error if the run has violated a check that its level should pass, and otherwise undefined. */
@@ -88,6 +96,7 @@ const proseMax = 100;
 /** Formats a run as text: the question, the diagram, the final states, the violations, and the answer. */
 export function lessonText(run: LessonRun, options: LessonTextOptions): string {
   const { recording, report, lesson } = run;
+  const unchanged = unchangedLesson(run);
   const { colours } = options;
   const width = Math.min(options.width ?? pipeWidth, proseMax);
   const section = (title: string, prose: string): string => `${colours.bold(title)}\n${wrap(prose, width)}`;
@@ -103,14 +112,14 @@ export function lessonText(run: LessonRun, options: LessonTextOptions): string {
     mark === 'deliver' && group?.divergence?.messages.includes(label) === true;
   return [
     wrap(`${recording.scenario} under ${recording.level} (${about}), seed ${recording.seed}.`, width),
-    ...(lesson === undefined ? [] : [section('Question', lesson.question)]),
+    ...(unchanged === undefined ? [] : [section('Question', unchanged.question)]),
     traceDiagram(trace, options, { hidden: lesson?.hidden, isKey: lesson?.isKey ?? isKey }),
     ...(group === undefined ? [] : [workersText(group, options)]),
     ...(facts.length === 0 ? [] : [table(facts, columns, { colours, width: options.width })]),
     ...(group?.divergence === undefined ? [] : [section('First difference', group.divergence.sentence)]),
     wrap(verdictText(run, colours), width),
     ...(report.unchecked === undefined ? [] : [wrap(`Progress was not checked, because ${report.unchecked}.`, width)]),
-    ...(lesson === undefined ? [] : [section('Answer', lesson.explanation), othersText(run, lesson, colours)]),
+    ...(unchanged === undefined ? [] : [section('Answer', unchanged.explanation), othersText(run, unchanged, colours)]),
   ].join('\n\n');
 }
 
@@ -156,7 +165,7 @@ function paint(tone: Tone, text: string, colours: Colours): string {
 function workersText({ workers, divergence }: LabReport, { colours, width }: LessonTextOptions): string {
   const columns = [
     { title: 'WORKER', text: ({ node }: WorkerReport) => node },
-    { title: 'STATE', text: ({ state, view }: WorkerReport) => (view === undefined ? 'outside' : state) },
+    { title: 'STATE', text: stateText },
     {
       title: 'VIEW',
       text: ({ view }: WorkerReport) => (view === undefined ? '-' : `${view.id}: ${view.members.join()}`),
@@ -171,11 +180,17 @@ function workersText({ workers, divergence }: LabReport, { colours, width }: Les
         colours.isColorSupported ? `${cell} ${swatch(colour, 4, 24)}` : cell,
     },
   ];
+  const qualifier = workers.some(({ isExcluded }) => isExcluded) ? ' that are not excluded' : '';
   const conclusion =
     divergence === undefined
-      ? colours.green('All living workers delivered the same changes.')
-      : colours.red('The living workers delivered different changes.');
+      ? colours.green(`All living workers${qualifier} delivered the same changes.`)
+      : colours.red(`The living workers${qualifier} delivered different changes.`);
   return `${table(workers, columns, { colours, width })}\n${conclusion}`;
+}
+
+function stateText({ state, view, isExcluded }: WorkerReport): string {
+  if (view === undefined) return 'outside';
+  return isExcluded ? 'excluded' : state;
 }
 
 /** Names each failed check once, for example `accuracy (13 times), liveness`. */
@@ -202,19 +217,20 @@ function verdictText(
   }
 }
 
-/** Lists the other levels that pass this lesson, and suggests a command to compare with. */
-function othersText(
-  { recording: { level, scenario } }: LessonRun,
-  { variants, expect }: Lesson,
-  colours: Colours,
-): string {
-  const others = Object.keys(variants).filter((name) => name !== level);
-  const passing = others.filter((name) => expect[name]?.length === 0);
-  const next = passing[0] ?? others[0];
-  const kept = passing.length === 0 ? 'No other level keeps' : `These levels keep`;
-  return colours.dim(
-    `${kept} every guarantee here${passing.length === 0 ? '' : `: ${passing.join(', ')}`}.\nCompare: ${invocation()} lab run ${scenario} --level ${next}`,
-  );
+/**
+ * Suggests a command that runs the lesson's plan with the same seed under another level. Also lists the other levels
+ * that pass, but only for the lesson's own seed, because `expect` says nothing about other seeds.
+ */
+function othersText({ recording: { level, scenario, seed } }: LessonRun, lesson: Lesson, colours: Colours): string {
+  const others = Object.keys(lesson.variants).filter((name) => name !== level);
+  const passing = others.filter((name) => lesson.expect[name]?.length === 0);
+  const compare = `Compare: ${invocation()} lab run ${scenario} --level ${passing[0] ?? others[0]}`;
+  if (seed !== lesson.seed) return colours.dim(`${compare} --seed ${seed}`);
+  const kept =
+    passing.length === 0
+      ? 'No other level keeps every guarantee here.'
+      : `These levels keep every guarantee here: ${passing.join(', ')}.`;
+  return colours.dim(`${kept}\n${compare}`);
 }
 
 /**
