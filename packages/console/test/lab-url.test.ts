@@ -54,6 +54,38 @@ test('a step ends on an event that is not hidden', async () => {
   }
 });
 
+test('a step pauses a run that plays', async () => {
+  const tab = await openTab('#/lab/gms2-crash?t=50');
+  vi.stubGlobal('requestAnimationFrame', () => 0);
+  vi.stubGlobal('cancelAnimationFrame', () => {});
+  tab.isPlaying.value = true;
+  tab.move(-1);
+  expect(tab.isPlaying.value).toBe(false);
+});
+
+test('the note that a run was added to the answers goes with that run', async () => {
+  const tab = await openTab('#/lab/gms2-crash?t=0');
+  tab.addRunToAnswer();
+  expect(tab.statusText.value).toBe('Added to your answers.');
+  tab.rerun({ level: 'gms3' }, 0);
+  expect((await settled(tab)).statusText.value).toBe('');
+});
+
+test('a saved step of the course opens as that step, unless its rule was edited', async () => {
+  // Steps 7 and 8 have the same run.
+  const saved = await press(await lesson('course-8'), 'crash', 'n2', 500);
+  const text = savedRunText(saved, 7);
+  const tab = await openTab('#/lab/order');
+  const open = async (file: string): Promise<readonly unknown[]> => {
+    await tab.openFiles([new File([file], 'run.json')]);
+    await settled(tab);
+    return [tab.step.value, tab.shown.value?.request];
+  };
+  expect(await open(text)).toEqual([7, saved.request]);
+  expect(await open(text.replace('"paper"', '"grp"'))).toEqual([undefined, { ...saved.request, level: 'grp' }]);
+  expect(await open(savedRunText(saved))).toEqual([undefined, saved.request]);
+});
+
 test('a run that fails leaves no older run on screen', async () => {
   const tab = await openTab('#/lab/gms1-calm?t=0');
   tab.rerun({ level: 'gms9' }, 0);

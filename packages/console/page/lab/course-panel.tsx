@@ -84,6 +84,7 @@ function CourseAnswer({ store, step }: CourseProps): JSX.Element {
             {sayTo(options, guessed, answer)}
           </p>
         )}
+        {store.statusText.value !== '' && <p class="faint">{store.statusText.value}</p>}
         {store.isChanged.value && <p class="faint">You have changed this run. In the original one:</p>}
         <p class="explanation">{explanation}</p>
       </div>

@@ -213,7 +213,7 @@ function ShareTools({ store, shown }: PanelProps): JSX.Element {
   const hash = shown.result.traceHash;
   const download = (): void => {
     const link = document.createElement('a');
-    link.href = URL.createObjectURL(new Blob([savedRunText(shown)], { type: 'application/json' }));
+    link.href = URL.createObjectURL(new Blob([savedRunText(shown, store.step.value)], { type: 'application/json' }));
     link.download = `${scenario}-${level}-${seed}.json`;
     link.click();
     URL.revokeObjectURL(link.href);

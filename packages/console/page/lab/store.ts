@@ -338,6 +338,7 @@ export class LabStore {
     this.#recordedRange = undefined;
     this.#wanted = { ...defined({ at }), by: 'change' };
     this.isPlaying.value = false;
+    this.statusText.value = '';
     const { plan, ...rest } = { ...this.request.value, ...change };
     // In the lesson about quorums, each level has its own quorum sizes. Drop any sizes that the user has set, because
     // they would override those of the new level.
@@ -346,10 +347,11 @@ export class LabStore {
     void this.#run();
   }
 
-  /** Moves the cursor to the next or the previous event that is not hidden. */
+  /** Pauses the playback, and moves the cursor to the next or the previous event that is not hidden. */
   move(direction: 1 | -1): void {
     const diagram = this.shown.value?.diagram;
     if (diagram === undefined) return;
+    this.isPlaying.value = false;
     const instants = narrate(diagram, this.hidden.value).map(({ at }) => at);
     this.seek(neighbour({ instants, endsAt: diagram.endsAt }, this.at.value, direction));
   }

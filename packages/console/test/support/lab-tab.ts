@@ -29,11 +29,13 @@ export interface Tab {
   readonly showsCone: Signal<boolean>;
   readonly isAsking: Signal<boolean>;
   readonly isBusy: Signal<boolean>;
+  readonly isPlaying: Signal<boolean>;
   readonly isChanged: Signal<boolean>;
   rerun(change: Partial<LabRequest>, at?: number): void;
   reveal(guess: number | undefined): void;
   move(direction: 1 | -1): void;
   compare(): void;
+  addRunToAnswer(): void;
   askNodesAgain(): void;
   open(route: Route): void;
   shrink(checker: string): Promise<void>;
