@@ -90,7 +90,7 @@ export function LessonsPage({ store, theme }: PageProps & { readonly theme: Them
         <ol>
           {printed.value.questions.map(({ name, title, text, options }) => (
             <li key={name}>
-              <b>{title}.</b> {text}
+              <b>{title.endsWith('?') ? title : `${title}.`}</b> {text}
               <ul>
                 {options.map((option) => (
                   <li key={option}>☐ {option}</li>
@@ -108,13 +108,20 @@ export function LessonsPage({ store, theme }: PageProps & { readonly theme: Them
 /** Shows the user's own answers, and the sheets of students that the user has opened as a teacher. */
 export function AnswersPage({ store }: PageProps): JSX.Element {
   const { class: sheets, catalogue } = store;
-  // Each text is the content of a file or a pasted link.
-  const open = async (texts: readonly Promise<string>[]): Promise<void> => {
+  // Each text is the content of a file or a pasted link. Returns whether all of them had answers.
+  const open = async (texts: readonly Promise<string>[]): Promise<boolean> => {
     const parsed = await Promise.all(texts.map(async (text) => sheetFrom(await text)));
     const valid = parsed.filter((sheet) => sheet !== undefined);
     sheets.value = withSheets(sheets.value, valid);
     const invalidCount = parsed.length - valid.length;
     store.problem.value = invalidCount === 0 ? '' : `${invalidCount} of ${parsed.length} had no answers in them.`;
+    return invalidCount === 0;
+  };
+  // The box keeps its text until every link in it is complete, so that the user can type a link or correct it.
+  const openLinks = async (box: HTMLTextAreaElement): Promise<void> => {
+    const text = box.value;
+    const links = text.split(/\s+/).filter((link) => link !== '');
+    if ((await open(links.map((link) => Promise.resolve(link)))) && box.value === text) box.value = '';
   };
   const close = (): void => {
     sheets.value = [];
@@ -146,14 +153,7 @@ export function AnswersPage({ store }: PageProps): JSX.Element {
           </label>
           <label>
             or paste their links, one in a line
-            <textarea
-              rows={2}
-              onInput={({ currentTarget }) => {
-                const lines = currentTarget.value.split(/\s+/).filter((line) => line !== '');
-                currentTarget.value = '';
-                void open(lines.map((line) => Promise.resolve(line)));
-              }}
-            />
+            <textarea rows={2} onInput={({ currentTarget }) => void openLinks(currentTarget)} />
           </label>
           {sheets.value.length > 0 && <button onClick={close}>Close them</button>}
         </div>

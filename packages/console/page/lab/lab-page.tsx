@@ -96,6 +96,7 @@ export function RunView({ store, theme }: PageProps): JSX.Element {
       )}
       {shown !== undefined && (
         <>
+          {store.isBusy.value && <p class="running">Running. You still see the last run.</p>}
           <Diagrams store={store} shown={shown} theme={theme} />
           {/* Only a run of a replicated log has `servers`, which records how the state of each server changed. */}
           {shown.result.servers !== undefined && <ServersPanel store={store} shown={shown} />}

@@ -116,13 +116,14 @@ function Settings({ store }: { readonly store: LabStore }): JSX.Element {
 
 /**
  * Selects the level, which is the variant of the protocol. A lesson of the kind `group` compares multicast protocols,
- * and keeps the cursor in place when the level changes. In the other lessons, the levels are called rules, such as FIFO
- * and causal order.
+ * and once its question is closed, keeps the cursor in place when the level changes. In the other lessons, the levels
+ * are called rules, such as FIFO and causal order.
  */
 function Levels({ store }: { readonly store: LabStore }): JSX.Element {
   const { level } = store.request.value;
   const { kind, levels } = store.lesson.value;
-  const choose = (one: string): void => store.rerun({ level: one }, kind === 'group' ? store.at.value : undefined);
+  const keepsCursor = kind === 'group' && !store.isAsking.value;
+  const choose = (one: string): void => store.rerun({ level: one }, keepsCursor ? store.at.value : undefined);
   return (
     <>
       <fieldset class="levels">

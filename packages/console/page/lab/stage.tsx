@@ -168,50 +168,58 @@ function listenToWheel(element: HTMLCanvasElement, view: Signal<Viewport>, scene
 }
 
 /**
- * Handles a press of the pointer, depending on where it is:
- * - In the gutter, it selects a lane.
- * - In the overview, the strip at the bottom that represents the whole run, it moves the cursor.
- * - Elsewhere, it pans the diagram if the pointer moves sideways by more than 4 pixels. Otherwise it is a click, which
- *   moves the cursor and selects the message or lane under the pointer.
+ * Follows a press of the pointer until it ends. A press among the lanes pans the diagram if the pointer moves sideways
+ * by more than 4 pixels. Any other press is a click once it is released. If a finger scrolls the page instead, the
+ * browser cancels the press, and nothing happens.
  */
 function handlePointerDown(event: PointerEvent, props: StageProps, scene: () => Scene): void {
   const { view, endsAt } = props;
   const element = event.currentTarget as HTMLCanvasElement;
-  const { offsetX, offsetY } = event;
-  if (offsetX < gutter) {
-    const lane = Math.floor((offsetY - laneY(scene(), 0)) / laneGap(scene()) + 0.5);
-    const name = props.diagram.lanes[lane];
+  const { offsetX: x, offsetY: y } = event;
+  const canPan = x >= gutter && overviewTime(scene(), x, y) === undefined;
+  const dragStart = { x: event.clientX, view: view.value };
+  let isDragged = false;
+  const press = new AbortController();
+  const move = (moved: PointerEvent): void => {
+    const px = dragStart.x - moved.clientX;
+    if (canPan && Math.abs(px) > 4) isDragged = true;
+    if (isDragged) view.value = panned(dragStart.view, px, endsAt);
+  };
+  const release = (): void => {
+    press.abort();
+    if (!isDragged) handleClick(x, y, props, scene());
+  };
+  element.setPointerCapture(event.pointerId);
+  element.addEventListener('pointermove', move, { signal: press.signal });
+  element.addEventListener('pointerup', release, { signal: press.signal });
+  element.addEventListener('pointercancel', () => press.abort(), { signal: press.signal });
+}
+
+/**
+ * Handles a click, depending on where it is:
+ * - In the gutter, it selects a lane.
+ * - In the overview, the strip at the bottom that represents the whole run, it moves the cursor.
+ * - Elsewhere, it moves the cursor and selects the message or lane under the pointer.
+ */
+function handleClick(x: number, y: number, props: StageProps, scene: Scene): void {
+  const { lanes } = props.diagram;
+  if (x < gutter) {
+    const name = lanes[Math.floor((y - laneY(scene, 0)) / laneGap(scene) + 0.5)];
     if (name !== undefined) props.onSelect(name);
     return;
   }
 
-  const overviewAt = overviewTime(scene(), offsetX, offsetY);
+  const overviewAt = overviewTime(scene, x, y);
   if (overviewAt !== undefined) {
     props.onAt(overviewAt);
     return;
   }
 
-  const dragStart = { x: event.clientX, view: view.value };
-  let isDragged = false;
-  element.setPointerCapture(event.pointerId);
-  const move = (moved: PointerEvent): void => {
-    const px = dragStart.x - moved.clientX;
-    if (Math.abs(px) > 4) isDragged = true;
-    if (isDragged) view.value = panned(dragStart.view, px, endsAt);
-  };
-  const end = (): void => {
-    element.removeEventListener('pointermove', move);
-    if (isDragged) return;
-    const message = messageAt(offsetX - gutter, offsetY, scene());
-    const { lanes } = props.diagram;
-    if (message !== undefined) props.onMessage?.(message);
-    const nearLane = lanes.find((_, lane) => Math.abs(laneY(scene(), lane) - offsetY) < 18);
-    if (nearLane !== undefined && message === undefined) props.onSelect(nearLane);
-    props.onAt(Math.min(endsAt, Math.max(0, timeAt(view.value, offsetX - gutter))));
-  };
-  element.addEventListener('pointermove', move);
-  element.addEventListener('pointerup', end, { once: true });
-  element.addEventListener('pointercancel', end, { once: true });
+  const message = messageAt(x - gutter, y, scene);
+  if (message !== undefined) props.onMessage?.(message);
+  const nearLane = lanes.find((_, lane) => Math.abs(laneY(scene, lane) - y) < 18);
+  if (nearLane !== undefined && message === undefined) props.onSelect(nearLane);
+  props.onAt(Math.min(props.endsAt, Math.max(0, timeAt(props.view.value, x - gutter))));
 }
 
 const hoverRadiusPx = 7;

@@ -9,7 +9,7 @@
 // that may have caused, or been caused by, the selected process's state at the cursor. `store.beside` is an earlier run
 // that the user has kept for comparison.
 import type { JSX } from 'preact';
-import { useMemo } from 'preact/hooks';
+import { useMemo, useRef } from 'preact/hooks';
 import { checksAt } from '../../src/lab/simulation.ts';
 import type { Shown } from '../../src/lab/shown.ts';
 import type { Theme } from '../browser.ts';
@@ -59,6 +59,8 @@ export function Transport({ store, shown }: { readonly store: LabStore; readonly
   const at = store.at.value;
   const violationAt = firstViolationAt(shown);
   const go = (to: number) => () => (store.at.value = to);
+  // The slider jumps as soon as a finger touches it. If the finger then scrolls the page, the jump is undone.
+  const beforePress = useRef(at);
   return (
     <div class="transport">
       <button onClick={go(0)} aria-label="To the beginning">
@@ -82,6 +84,8 @@ export function Transport({ store, shown }: { readonly store: LabStore; readonly
         max={Math.max(1, endsAt)}
         step="any"
         value={at}
+        onPointerDown={() => (beforePress.current = store.at.value)}
+        onPointerCancel={() => store.seek(beforePress.current)}
         onInput={({ currentTarget: { valueAsNumber } }) => (store.at.value = sliderTime(valueAsNumber, endsAt))}
       />
       <output>{at.toFixed(1)} ms</output>
@@ -216,7 +220,8 @@ export function Legend({ store, shown, theme }: LegendProps): JSX.Element {
         </svg>
         received, held back, delivered
       </span>
-      <span class="faint">wheel moves, ctrl + wheel zooms, arrow keys step</span>
+      <span class="faint for-mouse">wheel moves, ctrl + wheel zooms, arrow keys step</span>
+      <span class="faint for-touch">a swipe moves, a tap sets the cursor</span>
     </div>
   );
 }
