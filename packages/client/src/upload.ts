@@ -7,7 +7,7 @@ import type { ClientRequest } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
 import { GrpError } from '@grp/core';
 import { anySignal, causeText, freeMemory } from '@grp/core/internal';
-import { dfsError, type PutSource } from '@grp/dfs/internal/client';
+import { dfsError, YoungGarbage, type PutSource } from '@grp/dfs/internal/client';
 import type { PutFileResult } from '@grp/dfs/node';
 import type { PutOptions } from './node-files.ts';
 import { fileRoute, pathOf, type Attempt, type FileRequest, type Nodes } from './nodes.ts';
@@ -103,6 +103,7 @@ export async function putStream(nodes: Nodes, put: Put, source: PutSource, bytes
  * a slow stream is not blamed on the node.
  */
 function pumpOf(source: PutSource, silence: Watchdog, onFailed: (problem: string, cause: unknown) => void) {
+  const garbage = new YoungGarbage();
   let request: ClientRequest | undefined;
   let [readBytes, writtenBytes, isEnded] = [0, 0, false];
   const write = (chunk: Uint8Array): void => {
@@ -110,6 +111,7 @@ function pumpOf(source: PutSource, silence: Watchdog, onFailed: (problem: string
     const copy = Buffer.from(chunk);
     if (readBytes === writtenBytes) silence.restart();
     readBytes += copy.length;
+    garbage.note(chunk.length);
     request?.write(copy, (error) => {
       if (error) return; // the request reports it
       writtenBytes += copy.length;
