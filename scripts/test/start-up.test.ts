@@ -36,9 +36,16 @@ const protocols = /^(?:swim|gms|tracker|raft|kv|jobs|chat|dfs|s3|lab|messenger)\
 
 test.each([
   ['a command', 'cli/src/commands.ts'],
-  ['a node', 'node/src/index.ts'],
+  ['a node of the command', 'node/src/internal.ts'],
 ])('%s starts without the protocols that it does not use', async (_title, file) => {
   expect((await loadedBy(file)).filter((path) => protocols.test(path))).toEqual([]);
+});
+
+test('a program with a node loads no protocol but the client of connectNode, which returns synchronously', async () => {
+  const ofClient = await loadedBy('client/src/index.ts');
+  const loaded = await loadedBy('node/src/index.ts');
+  expect(loaded.filter((path) => protocols.test(path) && !ofClient.includes(path))).toEqual([]);
+  expect(ofClient.filter((path) => /^(?:kv\/src\/kv-machine|dfs\/src\/meta\/|storage\/|host\/)/.test(path))).toEqual([]);
 });
 
 test('a command does not load a host', async () => {

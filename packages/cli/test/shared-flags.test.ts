@@ -89,6 +89,7 @@ test('only these flags take no shared values', () => {
     'node:ca --fingerprint',
     'node:forget --declare-dead',
     'node:start --port',
+    'raft:restore --as',
     'restore --role',
     ...['dfs:rm', 'dfs:delete'].flatMap((id) => [`${id} --recursive`, `${id} --removed`, `${id} --yes`]),
   ];

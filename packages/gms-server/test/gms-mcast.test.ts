@@ -25,7 +25,7 @@ interface Input {
 }
 
 async function mcast(group: GroupHandle, input: Input, sendQueueBytes = 4_194_304): Promise<unknown> {
-  const options = { facts: { group }, multicastTimeoutMs: 60_000, sendQueueBytes } as never;
+  const options = { facts: { group, worker: {} }, multicastTimeoutMs: 60_000, sendQueueBytes } as never;
   const call = { signal: new AbortController().signal } as never;
   try {
     return await gmsApi.mcast.answer(options, { payload: 'red', ...input }, call);

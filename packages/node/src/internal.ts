@@ -4,6 +4,9 @@ import { builtIn, roleDefinitions } from './roles.ts';
 
 export { optionsOfSection, loadTables } from '@grp/host/internal';
 export { builtIn, roleDefinitions };
+// The command takes these from here, because the main entry also loads the client of `connectNode`.
+export { createLogger } from './logging.ts';
+export { createNode } from './node.ts';
 export { writeAsLog } from './log-output.ts';
 
 /** The declared options and settings of the host and the built-in roles. Each entry is a section of the config file. */

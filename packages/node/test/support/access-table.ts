@@ -26,6 +26,7 @@ export const apiRoutes = rows<Needed>({
     GET /v1/cluster/overview, GET /v1/cluster/nodes, GET /v1/cluster/events, GET /v1/cluster/history,
     GET /v1/cluster/recordings, GET /v1/cluster/self, GET /v1/cluster/self/events, GET /v1/cluster/self/history,
     GET /v1/cluster/self/recording, GET /v1/dfs/ls, GET /v1/dfs/versions, GET /v1/dfs/stat, GET /v1/dfs/store,
+    GET /v1/dfs/manifest, GET /v1/dfs/manifests,
     GET /v1/dfs/repair, GET /v1/dfs/buckets, GET /v1/dfs/files, GET /v1/dfs/files/*, GET /v1/jobs, GET /v1/jobs/:name,
     POST /v1/kv/range, POST /v1/kv/watch, POST /v1/kv/leases, POST /v1/kv/lease-time-to-live`,
   write: `PUT /v1/dfs/files/*, DELETE /v1/dfs/files/*, POST /v1/dfs/restore-version,
@@ -88,5 +89,5 @@ export const pageRoutes = rows({
     GET /v1/dfs/files/*, PUT /v1/dfs/files/*, DELETE /v1/dfs/files/*, POST /v1/dfs/restore-version,
     POST /api/account/delete`,
   absent: `GET /v1/dfs/ls, GET /v1/dfs/stat, GET /v1/dfs/store, GET /v1/dfs/repair, POST /v1/dfs/repair, GET /v1/dfs/inventory,
-    POST /v1/dfs/setrep`,
+    GET /v1/dfs/manifest, GET /v1/dfs/manifests, POST /v1/dfs/setrep`,
 });

@@ -115,7 +115,7 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
     const jobsModule = spec.jobsFile === undefined ? undefined : await import('../job/node-jobs.ts');
     const jobs = await jobsModule?.readJobsFile(spec.jobsFile as string);
     const extraRoles = await Promise.all((spec.ownRoles ?? []).map(makeRole));
-    const { createNode, createLogger } = await import('@grp/node');
+    const { createNode, createLogger } = await import('@grp/node/internal');
     const log = createLogger({ format: spec.logFormat, level: spec.logLevel ?? defaultLevel, file: spec.logFile });
     // `readsFlags` tells the node that its user knows the command line, so messages name flags instead of options.
     const logger = Object.assign(view === undefined ? log : teeToView(view, log), { [readsFlags]: true });
