@@ -145,7 +145,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     const put = async (name: string): Promise<{ readonly version: number }> =>
       (await page.request.put(url(name), { data: 'other', headers: octets })).json();
     const remove = page.getByRole('button', { name: 'Remove' });
-    const removeAndWait = () => Promise.all([page.waitForResponse(/if-version/), remove.click()]);
+    const removeAndWait = () => Promise.all([page.waitForResponse(/files\/erase/), remove.click()]);
 
     const { version } = await put('mentioned.txt');
     await page.locator('#text').fill(`.rooms/${room}/mentioned.txt (version ${version})`);
@@ -162,6 +162,46 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
       ['mentioned', 'replaced', 'own'].map((one) => page.request.get(url(`${one}.txt`))),
     );
     expect(responses.map((response) => response.status())).toEqual([200, 200, 404]);
+    await page.context().close();
+  });
+
+  test.concurrent('a removed or deleted attachment stays gone when its name is used again', async () => {
+    const { page, room } = await openRoom();
+    const remove = page.getByRole('button', { name: 'Remove' });
+    const attach = async (text: string): Promise<void> => {
+      await page.getByLabel('Add files').setInputFiles({ ...textFile('offer.txt'), buffer: Buffer.from(text) });
+      await remove.waitFor();
+    };
+    const send = async (text: string): Promise<void> => {
+      await attach(text);
+      await page.getByRole('button', { name: 'Send' }).click();
+      await stored(page, `${text.length} bytes`).waitFor();
+    };
+    const click = (name: string): Promise<void> => page.getByRole('button', { name }).click();
+    const card = (text: string) => stored(page, `${text.length} bytes`).getByRole('link');
+    const openFiles = (): Promise<void> => page.getByRole('link', { name: 'Room files' }).click();
+    const versions = page.getByRole('list', { name: 'Versions of offer.txt' }).getByRole('listitem');
+
+    await attach('wrong');
+    await Promise.all([page.waitForResponse(/files\/erase/), remove.click()]);
+    await send('the right one');
+    await openFiles();
+    for (const name of ['Delete offer.txt', 'Undo', 'Versions of offer.txt']) await click(name);
+    await expect.poll(() => versions.allInnerTexts()).toEqual([expect.stringContaining('13 bytes')]);
+    await page.goto(`/#/chat/${room}`);
+    await Promise.all([page.waitForEvent('download'), card('the right one').click()]);
+
+    await openFiles();
+    await click('Delete offer.txt');
+    await page.getByText('offer.txt is deleted.').waitFor();
+    await page.goto(`/#/chat/${room}`);
+    await page.getByRole('button', { name: 'People' }).waitFor();
+    await send('a new one');
+    await card('the right one').click();
+    await page.getByText('offer.txt cannot be downloaded. It was deleted').waitFor();
+    await openFiles();
+    await click('Versions of offer.txt');
+    await expect.poll(() => versions.allInnerTexts()).toEqual([expect.stringContaining('9 bytes')]);
     await page.context().close();
   });
 
@@ -224,7 +264,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     await endOutage();
     await page.getByRole('link', { name: `${room}, ` }).click();
     await page.getByRole('link', { name: 'a.txt' }).click();
-    await page.getByText('a.txt cannot be downloaded. It was deleted.').waitFor();
+    await page.getByText('a.txt cannot be downloaded. It was deleted').waitFor();
     expect(await page.locator('.failure').first().innerText()).toContain('a.txt');
     await page.getByRole('button', { name: 'Dismiss' }).last().click();
     await failure.waitFor({ state: 'detached' });

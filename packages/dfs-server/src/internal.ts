@@ -2,6 +2,7 @@
 import type * as Offline from './backup/offline.ts';
 import type * as Own from './own-server.ts';
 
+export { dfsError } from '@grp/dfs/internal';
 export type { DfsClient } from '@grp/dfs/node';
 export { trackFiles } from './files.ts';
 export { fileIn } from './http/file-names.ts';

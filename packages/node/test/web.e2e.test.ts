@@ -223,10 +223,75 @@ async function store(name: string, person: Asking): Promise<{ readonly version: 
   return (await ask(`/v1/dfs/files/${name}?replicas=1`, { ...person, method: 'PUT', body: {} })).json() as never;
 }
 
+/** Returns the requests with which a person uses one file. */
+function fileOf(name: string, person: Asking) {
+  const path = `/v1/dfs/files/${name}`;
+  const versionOf = async (response: Promise<Response>) =>
+    ((await (await response).json()) as { version: number }).version;
+  const post = async (route: string, version: number) =>
+    (await ask(route, { ...person, body: { name, version } })).status;
+  return {
+    put: (text: string) => versionOf(ask(`${path}?replicas=1`, { ...person, method: 'PUT', body: { text } })),
+    remove: () => versionOf(ask(path, { ...person, method: 'DELETE' })),
+    get: async (version: number) => (await ask(`${path}?version=${version}`, person)).status,
+    restore: (version: number) => post('/v1/dfs/restore-version', version),
+    undelete: (version: number) => post('/api/files/undelete', version),
+    erase: (version: number) => post('/api/files/erase', version),
+    async versions(query = '') {
+      const response = await ask(`/v1/dfs/versions?name=${name}${query}`, person);
+      return ((await response.json()) as { versions: { version: number }[] }).versions.map(({ version }) => version);
+    },
+  };
+}
+
+test.each(['.rooms/offers/a.txt', 'team.txt'])(
+  'the deleted versions of %s stay gone, unless that is undone',
+  async (name) => {
+    const ann = { headers: { cookie: (await logIn()).cookie } };
+    await ask('/api/rooms/join', { ...ann, body: { room: 'offers' } });
+    const file = fileOf(name, ann);
+    const [first, second, mistake] = [await file.put('first'), await file.put('second'), await file.remove()];
+    expect([await file.get(second), await file.versions()]).toEqual([404, []]);
+    expect(await file.undelete(mistake)).toBe(200);
+    expect([await file.get(first), await file.versions()]).toEqual([200, [second, first]]);
+    expect(await file.undelete(second)).toBe(404);
+
+    const [deletion, other] = [await file.remove(), await file.put('other')];
+    expect([await file.get(second), await file.restore(second), await file.undelete(deletion)]).toEqual([
+      404, 404, 409,
+    ]);
+    expect([await file.versions(), await file.versions(`&before=${deletion}`)]).toEqual([[other], []]);
+    expect(await file.get(other)).toBe(200);
+
+    // The command brings back one version, and the messages that carry it work again.
+    const command = {
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ name, version: second }),
+    };
+    await fetch(`${node.status().http}/v1/dfs/restore-version`, { method: 'POST', ...command });
+    expect([await file.get(second), await file.get(first)]).toEqual([200, 404]);
+  },
+);
+
+test('people erase only single versions that they have put into a room', async () => {
+  const [ann, ida] = [{ headers: { cookie: (await logIn()).cookie } }, await arrive('ida')];
+  await ask('/api/rooms/join', { ...ann, body: { room: 'drafts' } });
+  const [own, others] = [fileOf('.rooms/drafts/a.txt', ann), fileOf('.rooms/drafts/a.txt', ida)];
+  const [before, wrong, after] = [await others.put('before'), await own.put('wrong'), await others.put('after')];
+  expect([await own.erase(before), await own.erase(0), await own.erase(wrong)]).toEqual([404, 400, 200]);
+  expect([await others.get(wrong), await others.versions()]).toEqual([404, [after, before]]);
+  expect(await own.erase(await own.remove())).toBe(404);
+  const team = fileOf('minutes.txt', ann);
+  expect(await team.erase(await team.put('minutes'))).toBe(404);
+});
+
 test('a recovery closes the files of a missing room, also to whoever takes its name', async () => {
   const [dora, emil] = [await arrive('dora'), await arrive('emil')];
   const name = '.rooms/hr/pay.txt';
   const { version } = await store(name, dora);
+  const deleted = '.rooms/hr/old.txt';
+  await store(deleted, dora);
+  const deletion = await fileOf(deleted, dora).remove();
   const list = async () => (await ask('/v1/dfs/files?prefix=.rooms/hr/&limit=1', emil)).text();
   const expectClosed = async (): Promise<void> => {
     const responses = await Promise.all([
@@ -234,6 +299,7 @@ test('a recovery closes the files of a missing room, also to whoever takes its n
       ask(`/v1/dfs/files/${name}?version=${version}`, emil),
       ask(`/v1/dfs/versions?name=${name}`, emil),
       ask('/v1/dfs/restore-version', { ...emil, body: { name, version } }),
+      ask('/api/files/undelete', { ...emil, body: { name: deleted, version: deletion } }),
     ]);
     expect(responses.map(({ status }) => status)).toEqual(responses.map(() => 403));
     expect(await list()).not.toContain('pay');
@@ -325,6 +391,8 @@ test('the rights to a bucket are those of S3 clients', async () => {
     await send('DELETE', 'files/backup%2Fc'),
   ];
   expect(await all()).toEqual([403, 403, 403, 403]);
+  const hidden = fileOf('backup/a', { headers: { cookie } });
+  expect([await hidden.get(1), await hidden.undelete(1)]).toEqual([403, 403]);
   expect(await listed()).toEqual([[], 'backup/\u{10ffff}']);
   await share({ '@Ann': 'read', Ann: 'owner' });
   expect(await all()).toEqual([200, 200, 403, 403]);

@@ -16,23 +16,36 @@
 // 2. `preHandler` checks access to the room and to the file. For an upload, it arranges a second check at the end.
 // 3. `preSerialization` removes from a listing whatever the user must not see.
 // 4. `onSend` sets the content type of pictures, so that the page can show them in messages.
+//
+// deleted-files.ts adds further hooks, which hide deleted versions, and the routes that undo a deletion or an upload.
 import type { ChatClient } from '@grp/chat';
 import { chatError } from '@grp/chat/internal';
 import type { Clock } from '@grp/core';
 import type { ListDocument } from '@grp/dfs-server/api';
-import { fileIn, type DfsClient } from '@grp/dfs-server/internal';
+import { fileIn } from '@grp/dfs-server/internal';
 import type { RunningRole } from '@grp/host';
 import { httpError, isoTime, type HttpRequest } from '@grp/host/api';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { changeOptions, type ChatAccess } from './chat-access.ts';
+import {
+  erasingRoutes,
+  fetchVersions,
+  hideDeleted,
+  timeoutMs,
+  undeletePath,
+  versionIn,
+  versionsMax,
+  type Store,
+} from './deleted-files.ts';
 import { firstMessagesMax, isOpen, isSinceRoom, type FileVersion, type RoomVisit } from './room-files.ts';
 import { requireSession } from './session.ts';
 
-// The file store's routes that users may call. The others, such as repair and inventory, are only for operators.
+// The routes that users may call. The file store's other routes, such as repair and inventory, are only for operators.
 const offered: readonly RegExp[] = [
   /^(GET|HEAD) \/v1\/dfs\/(files|versions)$/,
   /^(GET|HEAD|PUT|DELETE) \/v1\/dfs\/files\/\*$/,
   /^POST \/v1\/dfs\/restore-version$/,
+  /^POST \/api\/files\/(erase|undelete)$/,
 ];
 
 /** Each room has a directory in this folder, named after its id, such as `.rooms/general/`. */
@@ -68,14 +81,8 @@ export interface FileScopeParts {
   readonly hasCommon: boolean;
 }
 
-type Store = Pick<DfsClient, 'list' | 'versions'>;
 type ListedFile = ListDocument['files'][number];
 type ListedVersion = Pick<FileVersion, 'version' | 'author'> & { readonly at: string };
-
-/** The most versions that the store returns in one call. */
-const versionsMax = 1_000;
-/** The timeout of our own calls to the store. It matches how long the store's routes wait for a leader. */
-const timeoutMs = 10_000;
 
 /** Registers the file store's routes in a Fastify scope of their own, so that the hooks apply only to them. */
 export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
@@ -132,6 +139,10 @@ export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
       }
     });
     routes(scope, (request) => authors.get(request) ?? '');
+    if (store === undefined) return;
+    // These hooks must follow the store's check of buckets, or their responses would reveal which versions exist.
+    hideDeleted(scope, store);
+    erasingRoutes(scope, store, (request) => visits.get(request)?.user);
   });
 }
 
@@ -194,37 +205,20 @@ async function resolveName(
 
 /**
  * Refuses a request that uses a closed version of a file. A read uses the version that it names, or else the newest. A
- * change always uses the newest version, in addition to any version that it names.
+ * change always uses the newest version, in addition to any version that it names. Undoing a deletion uses the version
+ * before the newest.
  * @throws GrpError CHAT_FILE_DENIED
  */
 async function checkFile(store: Store, visit: RoomVisit, request: FastifyRequest): Promise<void> {
-  const { version: wanted } = (request.method === 'POST' ? request.body : request.query) as {
-    readonly version?: number;
-  };
+  const wanted = versionIn(request);
   const isRead = request.method === 'GET' || request.method === 'HEAD';
+  const current = request.routeOptions.url === undeletePath ? 1 : 0;
   const versions = await fetchVersions(store, fileIn(request), wanted === undefined ? 1 : versionsMax);
-
-  // A version that is older than all those that we fetched cannot be checked, so refuse it.
-  if (versions.length === versionsMax && Number(wanted) < (versions.at(-1)?.version ?? 0)) {
-    throw chatError('CHAT_FILE_DENIED');
-  }
   for (const [at, one] of versions.entries()) {
-    const isUsed = one.version === Number(wanted) || (at === 0 && !(isRead && wanted));
+    const isUsed = one.version === wanted || (at === current && !(isRead && wanted));
     // A version without a blob is a deletion marker, which has no content to protect.
     if (isUsed && one.blob !== undefined && !(await isOpen(visit, one))) throw chatError('CHAT_FILE_DENIED');
   }
-
-  // The store keeps a deleted file's versions so that the deletion can be undone, but messages must no longer offer
-  // them. Asking for the newest version instead makes the store report that the file does not exist.
-  if (isRead && versions[0]?.blob === undefined) delete (request.query as { version?: number }).version;
-}
-
-/** Returns the versions of a file, newest first, or an empty list if the file does not exist. */
-function fetchVersions(store: Store, name: string, limit: number): ReturnType<Store['versions']> {
-  return store.versions(name, { limit, timeoutMs }).catch((cause: { readonly code?: string }) => {
-    if (cause.code === 'DFS_NOT_FOUND') return [];
-    throw cause;
-  });
 }
 
 /**

@@ -107,12 +107,14 @@ export function Composer(props: ComposerProps): JSX.Element {
   );
 }
 
-/** Lists the draft's attachments. Removing one also deletes its file, if that was uploaded for this draft. */
+/** Lists the draft's attachments. Removing one also erases its file, if that was uploaded for this draft. */
 function Attached({ chat, files, room }: ComposerProps): JSX.Element {
   const draft = splitDraft(chat.outbox.draft(room));
   // `parseFile` takes a folder only to strip it from `name`, which is not used here, so the folder is left empty.
   const drop = (line: string): void => {
-    if (chat.outbox.isUploaded(line)) void files?.discard(parseFile(line, ''));
+    // A move can leave a copy of the draft on two nodes, and the user may have sent the other copy.
+    const isSent = chat.timeline.messages.value.some(({ text }) => text.split('\n').includes(line));
+    if (chat.outbox.isUploaded(line) && !isSent) void files?.discard(parseFile(line, ''));
     chat.outbox.setDraft(room, joinDraft({ ...draft, files: draft.files.filter((one) => one !== line) }));
   };
   return (

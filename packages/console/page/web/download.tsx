@@ -13,7 +13,7 @@ interface DownloadProps {
 
 const reasons: Readonly<Record<number, string>> = {
   403: 'You no longer have access to it.',
-  404: 'It was deleted.',
+  404: 'It was deleted, or newer versions have replaced it.',
 };
 const timeoutMs = 20_000;
 

@@ -308,15 +308,12 @@ function Versions({ file: { name: path, version }, store, onRestore }: VersionsP
         <li key={one.version}>
           <span>
             {one.version === version ? 'Newest version' : 'Earlier version'}
-            {one.author !== undefined && ` from ${one.author}`}, {timeText('both', one.at)}
-            {one.deleted === true ? ': deleted' : `, ${sizeText(one.bytes)}`}
+            {one.author !== undefined && ` from ${one.author}`}, {timeText('both', one.at)}, {sizeText(one.bytes)}
           </span>
-          {one.deleted !== true && (
-            <Download path={path} version={one.version} fail={store.fail}>
-              Download<span class="sr"> the version of {timeText('both', one.at)}</span>
-            </Download>
-          )}
-          {one.deleted !== true && one.version !== version && (
+          <Download path={path} version={one.version} fail={store.fail}>
+            Download<span class="sr"> the version of {timeText('both', one.at)}</span>
+          </Download>
+          {one.version !== version && (
             <button
               onClick={() => {
                 onRestore();

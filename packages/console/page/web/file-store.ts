@@ -32,7 +32,6 @@ export interface FileVersion {
   readonly version: number;
   readonly bytes: number;
   readonly at: string;
-  readonly deleted?: boolean;
   /** The account that stored this version. It may be absent if the version was not stored through the web page. */
   readonly author?: string;
 }
@@ -161,11 +160,11 @@ export class FileStore {
     }
   }
 
-  /** Deletes an attachment that the user has removed from a draft, unless somebody has replaced it since. */
+  /** Erases an attachment that the user has removed from a draft. Any other version of the file stays. */
   async discard({ path, version }: SharedFile): Promise<void> {
     await this.#outbox.attempt(baseName(path), "deleted from the room's files", () =>
-      this.#ask(`${fileUrl(path)}?if-version=${version}`, { method: 'DELETE' }).catch((cause: ApiError) => {
-        if (cause.code !== 'DFS_CONFLICT' && cause.code !== 'DFS_NOT_FOUND') throw cause;
+      this.#ask('/api/files/erase', { method: 'POST', body: { name: path, version } }).catch((cause: ApiError) => {
+        if (cause.code !== 'DFS_NOT_FOUND') throw cause;
       }),
     );
   }
@@ -174,11 +173,19 @@ export class FileStore {
   remove({ name, version }: StoredFile): Promise<void> {
     return this.#change(name, 'deleted', async () => {
       const marker = await this.#ask<FileVersion>(`${fileUrl(name)}?if-version=${version}`, { method: 'DELETE' });
-      return () => this.restore(name, version, marker.version);
+      return () => this.#undelete(name, marker.version);
     });
   }
 
-  /** Returns the versions of a file, newest first. A deletion is listed as a version too. */
+  /** Undoes the deletion that has this version number. */
+  #undelete(name: string, version: number): Promise<void> {
+    return this.#change(name, 'restored', async () => {
+      await this.#ask('/api/files/undelete', { method: 'POST', body: { name, version } });
+      return undefined;
+    });
+  }
+
+  /** Returns the versions of a file, newest first. Those from before a deletion are not listed. */
   async versions(name: string, limit = 100): Promise<readonly FileVersion[]> {
     const query = new URLSearchParams({ name, limit: String(limit) });
     return (await this.#ask<{ readonly versions: readonly FileVersion[] }>(`/v1/dfs/versions?${query}`)).versions;
@@ -338,7 +345,7 @@ export class FileStore {
       if (cause.code === 'CHAT_FILE_DENIED') return ['denied'] as const;
       throw cause;
     });
-    return newest !== 'denied' && newest?.deleted === true ? undefined : newest;
+    return newest;
   }
 
   async #askAboutConflict(id: string, { author }: FileVersion): Promise<'replace' | 'keep both'> {

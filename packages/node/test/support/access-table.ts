@@ -87,7 +87,7 @@ export const pageRoutes = rows({
     POST /api/rooms/remove, POST /api/invitations, POST /api/invitations/end, GET /api/messages, POST /api/messages,
     POST /api/messages/delete, GET /api/search, GET /api/users, GET /v1/dfs/files, GET /v1/dfs/versions,
     GET /v1/dfs/files/*, PUT /v1/dfs/files/*, DELETE /v1/dfs/files/*, POST /v1/dfs/restore-version,
-    POST /api/account/delete`,
+    POST /api/account/delete, POST /api/files/erase, POST /api/files/undelete`,
   absent: `GET /v1/dfs/ls, GET /v1/dfs/stat, GET /v1/dfs/store, GET /v1/dfs/repair, POST /v1/dfs/repair, GET /v1/dfs/inventory,
     GET /v1/dfs/manifest, GET /v1/dfs/manifests, POST /v1/dfs/setrep`,
 });
