@@ -50,11 +50,29 @@ function page(script: string, styles: string): string {
 `;
 }
 
+/**
+ * Moves the style sheets of `web.html` to the end of its body. In the head, they would keep the browser from showing
+ * the page's early text field, and from passing keys to it, until they have loaded. The script still waits for them.
+ */
+function lateStyles(): Plugin {
+  const link = /<link rel="stylesheet"[^>]*>/g;
+  return {
+    name: 'grp-late-styles',
+    transformIndexHtml: {
+      order: 'post',
+      handler: (html, { path }) =>
+        path === '/web.html'
+          ? html.replaceAll(link, '').replace('</body>', `${html.match(link)?.join('') ?? ''}$&`)
+          : html,
+    },
+  };
+}
+
 const shared = {
   resolve: { conditions: ['@grp/source', 'browser', 'module', 'import', 'default'] },
   build: {
     target: 'es2023',
-    assetsInlineLimit: 0, // the policy of the page allows no inline scripts, and data: for images alone
+    assetsInlineLimit: 0, // the policy of the page allows data: for images alone
     modulePreload: { polyfill: false },
   },
 };
@@ -66,6 +84,6 @@ const shared = {
 export default defineConfig({
   ...shared,
   build: { ...shared.build, rolldownOptions: { input: ['index.html', 'web.html'] } },
-  plugins: [tracePage(shared)],
+  plugins: [tracePage(shared), lateStyles()],
   worker: { format: 'es' },
 });

@@ -86,6 +86,47 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     await page.context().close();
   });
 
+  test.concurrent('keys are kept that are typed before the script and the styles of the other node arrive', async () => {
+    const { page } = await openRoom();
+    const loaded = Promise.withResolvers<void>();
+    await page.route(/\/assets\//, (route) => loaded.promise.then(() => route.continue()));
+    await page.locator('#text').fill('before ');
+    await fail(page, `${home}/**`, 'away');
+    await page.waitForURL(({ origin }) => origin !== home, { waitUntil: 'commit' });
+    await page.getByLabel('You can go on typing').waitFor();
+    // A browser passes no keys to a page before it has painted it.
+    await page.evaluate('new Promise(requestAnimationFrame)');
+    await page.keyboard.type('gap ');
+    loaded.resolve();
+    await page.locator('#text:focus').waitFor();
+    await page.keyboard.type('after');
+    expect(await page.locator('#text').inputValue()).toBe('before gap after');
+    await page.context().close();
+  });
+
+  test.concurrent('tabs keep their drafts, whether they move to the same node or to different ones', async () => {
+    const { page, room } = await openRoom();
+    const tabs = [page, await page.context().newPage(), await page.context().newPage()];
+    const [one, other] = [nodes[1]?.url, nodes[2]?.url];
+    for (const [index, tab] of tabs.entries()) {
+      await tab.route(`${index === 1 ? one : other}/livez`, (route) => route.abort());
+      await tab.goto(`${home}/#/chat/${room}-${index}`);
+      await tab.getByLabel(`Message to ${room}-${index}`).fill(`draft ${index}`);
+    }
+    await fail(page, `${home}/**`, 'away');
+    for (const tab of tabs) {
+      await moved(tab);
+      await tab.getByRole('button', { name: 'Log out' }).waitFor();
+    }
+    const states = tabs.map(async (tab) => [new URL(tab.url()).origin, await tab.locator('#text').inputValue()]);
+    expect(await Promise.all(states)).toEqual([
+      [one, 'draft 0'],
+      [other, 'draft 1'],
+      [one, 'draft 2'],
+    ]);
+    await page.context().close();
+  });
+
   test.runIf(isLong).concurrent('a move that fails leaves everything on the old node', async () => {
     const { page, room } = await openRoom();
     await page.route(/:\d+\/$/, (route) => route.abort());
@@ -158,10 +199,20 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     await remove.waitFor();
     await page.reload();
     await removeAndWait();
+    // The same draft has been sent from another node.
+    await page.getByLabel('Add files').setInputFiles(textFile('sent.txt'));
+    await remove.waitFor();
+    const sent = (await page.request.head(url('sent.txt'))).headers()['grp-version'];
+    const text = `.rooms/${room}/sent.txt (version ${sent}, 8 bytes)`;
+    await page.request.post('/api/messages', { data: { room, text, id: randomBytes(16).toString('hex') } });
+    await stored(page, 'sent.txt').waitFor();
+    await remove.click();
+    await write(page, 'done');
+    await stored(page, 'done').waitFor();
     const responses = await Promise.all(
-      ['mentioned', 'replaced', 'own'].map((one) => page.request.get(url(`${one}.txt`))),
+      ['mentioned', 'replaced', 'own', 'sent'].map((one) => page.request.get(url(`${one}.txt`))),
     );
-    expect(responses.map((response) => response.status())).toEqual([200, 200, 404]);
+    expect(responses.map((response) => response.status())).toEqual([200, 200, 404, 200]);
     await page.context().close();
   });
 

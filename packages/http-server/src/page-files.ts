@@ -2,6 +2,7 @@
 //
 // `PageFiles` holds the files in memory, both plain and gzipped. `pageRoutes` serves them at `/` and `/assets/`, with a
 // strict content security policy.
+import { hash } from 'node:crypto';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import type { IncomingHttpHeaders } from 'node:http';
 import { extname, join, relative, sep } from 'node:path';
@@ -17,6 +18,8 @@ interface PageFile {
   readonly gzipped: Buffer;
   /** Whether the file's name changes with its content, so that browsers can cache it indefinitely. */
   readonly isNamedByContent: boolean;
+  /** For an HTML file, the hashes of its inline scripts, in the form in which a policy allows them. */
+  readonly scriptHashes: readonly string[];
 }
 
 // Limits on what is loaded into memory. Files beyond them are not served, and neither are types not listed here.
@@ -80,20 +83,28 @@ async function readAll(folder: string): Promise<ReadonlyMap<string, PageFile>> {
       bytes,
       gzipped: await promisify(gzip)(bytes, { level: 9 }),
       isNamedByContent: name.startsWith('assets/'),
+      scriptHashes: name.endsWith('.html') ? scriptHashesOf(bytes.toString()) : [],
     });
   }
   return files;
+}
+
+function scriptHashesOf(html: string): readonly string[] {
+  // A browser normalizes line breaks before it computes the hash.
+  const scripts = html.replaceAll('\r\n', '\n').matchAll(/<script>(.*?)<\/script>/gs);
+  return [...scripts].map(([, script = '']) => `'sha256-${hash('sha256', script, 'base64')}'`);
 }
 
 /**
  * Returns the content security policy for a page. The page may run its own scripts and send requests to its own node,
  * and other pages may not embed it.
  * @param others additional origins to which the page may send requests
+ * @param scriptHashes the inline scripts that the page may run
  */
-export function pagePolicy(others: readonly string[] = []): string {
+export function pagePolicy(others: readonly string[] = [], scriptHashes: readonly string[] = []): string {
   return [
     "default-src 'none'",
-    "script-src 'self'",
+    ["script-src 'self'", ...scriptHashes].join(' '),
     "style-src 'self'",
     "img-src 'self' data:",
     ["connect-src 'self'", ...others.filter(isOrigin)].join(' '),
@@ -130,13 +141,12 @@ export function pageRoutes(
   files: PageFiles,
   { page: name = 'index.html', others = () => [] }: PageOptions = {},
 ): void {
-  const policy = (): string => pagePolicy(others());
   // The files contain no data, and a browser cannot send a token when it opens a URL.
   const open = { config: { isOpen: true } };
   app.get('/', open, async (_request, reply) => {
     const page = await files.find(name);
     if (page === undefined) throw httpError('NODE_CONSOLE_NONE');
-    return send(reply, page, policy());
+    return send(reply, page, others());
   });
   app.get<{ Params: { readonly '*': string } }>('/assets/*', open, async (request, reply) => {
     const { '*': name } = request.params;
@@ -144,7 +154,7 @@ export function pageRoutes(
     if (file === undefined) {
       throw httpError('NODE_ROUTE_UNKNOWN', { context: { method: 'GET', path: `/assets/${name.slice(0, 100)}` } });
     }
-    return send(reply, file, policy());
+    return send(reply, file, others());
   });
 }
 
@@ -153,8 +163,9 @@ export function takesGzip({ 'accept-encoding': accepted }: IncomingHttpHeaders):
   return /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(accepted ?? '');
 }
 
-function send(reply: FastifyReply, { type, bytes, gzipped, isNamedByContent }: PageFile, policy: string): FastifyReply {
-  reply.headers({ ...pageHeaders, 'content-security-policy': policy });
+function send(reply: FastifyReply, file: PageFile, others: readonly string[]): FastifyReply {
+  const { type, bytes, gzipped, isNamedByContent, scriptHashes } = file;
+  reply.headers({ ...pageHeaders, 'content-security-policy': pagePolicy(others, scriptHashes) });
   if (isNamedByContent) reply.header('cache-control', 'private, max-age=31536000, immutable');
   const isGzipped = takesGzip(reply.request.headers) && gzipped.length < bytes.length;
   reply.headers({ vary: 'accept-encoding', ...(isGzipped && { 'content-encoding': 'gzip' }) });

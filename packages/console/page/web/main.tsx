@@ -13,6 +13,7 @@ import { effect, signal } from '@preact/signals';
 import { render } from 'preact';
 import { firstRoom } from '../../src/web/messages.ts';
 import { hashOf, parsePlace } from '../../src/web/place.ts';
+import { joinDraft, splitDraft } from '../../src/web/text.ts';
 import { parsePendingInput, queryOf, type PendingInput } from '../../src/web/written.ts';
 import { createTheme, firstThere } from '../browser.ts';
 import { WebApp } from './app.tsx';
@@ -37,7 +38,10 @@ const arrivedAs = signal<string | undefined>(undefined);
 // After a move from another node, the URL has the user's input. If it names no author, it goes to whoever logs in.
 const carriedInput = parsePendingInput(location.hash);
 let unclaimedInput = carriedInput?.name === undefined ? carriedInput : undefined;
-if (carriedInput?.name !== undefined) receiveInput(carriedInput, carriedInput.name);
+if (carriedInput?.name !== undefined) {
+  receiveInput(carriedInput, carriedInput.name);
+  takeEarlyKeys();
+}
 
 const sessions = createSession({ restart: (others) => void restart(others) });
 // Open the user's outbox before the chat starts to send from it.
@@ -80,11 +84,17 @@ if (root !== null) {
 /** Stores the input that the URL has brought from another node, and only then removes it from the URL. */
 function receiveInput(input: PendingInput, name: string): void {
   const outcome = outbox.receive(input, name);
-  if (outcome !== 'known') {
-    arrivedAs.value = name;
-    if (input.ticket !== undefined) carryTicket(input.ticket);
-  }
+  arrivedAs.value = name;
+  if (outcome !== 'known' && input.ticket !== undefined) carryTicket(input.ticket);
   if (outcome !== 'unstored') history.replaceState(null, '', hashOf(place.peek()));
+}
+
+/** Appends to the room's draft what the user has typed into the field of web.html while this script was loading. */
+function takeEarlyKeys(): void {
+  const [at, typed] = [place.peek(), document.querySelector<HTMLTextAreaElement>('#early-text')?.value ?? ''];
+  if (at.part !== 'chat' || at.room === undefined || typed === '') return;
+  const draft = splitDraft(outbox.draft(at.room));
+  outbox.setDraft(at.room, joinDraft({ ...draft, text: draft.text + typed }));
 }
 
 /**

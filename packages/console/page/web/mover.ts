@@ -2,7 +2,7 @@
 //
 // A move is a navigation, and its URL carries what the user has written up to that moment. The old page still takes
 // input until the new one arrives, which can take seconds. So a move starts only in a pause, and any input during it
-// calls it off until the next pause.
+// calls it off until the next pause. From then on, a field in web.html takes the keys until the new page runs.
 import { firstThere } from '../browser.ts';
 import { writtenPrefix } from './outbox.ts';
 import type { SessionStore } from './session.ts';

@@ -22,7 +22,9 @@ import type { Session } from './session.ts';
 export const writtenPrefix = 'grp-written ';
 /** This cookie lists the latest moves whose input is known to be stored on the node that they led to. */
 const arrivedCookie = 'grp-arrived';
-const arrivedMax = 8;
+/** The moves whose input is stored on this node. The cookie cannot tell, because all nodes of a host share it. */
+const receivedKey = 'grp-received';
+const movesMax = 8;
 
 /**
  * Holds the user's drafts, the messages that no server has confirmed yet, and the reports of failed actions.
@@ -52,15 +54,19 @@ export class Outbox {
 
   /**
    * Adds the input that has come from another node to the outbox of the account `name`. The result is `known` if it was
-   * added earlier, and `unstored` if the browser's storage has refused it, so that a reload would lose it.
+   * added on this node earlier, and `unstored` if the browser's storage has refused it, so that a reload would lose it.
    */
   receive(input: PendingInput, name: string): 'stored' | 'known' | 'unstored' {
-    if (input.move !== undefined && arrivedMoves().includes(input.move)) return 'known';
     noteArrived(input.arrived);
     this.#load(name);
+    const received = remembered(receivedKey)?.split('.') ?? [];
+    if (input.move !== undefined && received.includes(input.move)) return 'known';
     this.#write(withInput(this.#written.peek(), input));
     if (remembered(writtenPrefix + name) !== JSON.stringify(this.#written.peek())) return 'unstored';
-    if (input.move !== undefined) noteArrived([input.move]);
+    if (input.move !== undefined) {
+      noteArrived([input.move]);
+      forgetOrRemember(receivedKey, [...received, input.move].slice(-movesMax).join('.'));
+    }
     return 'stored';
   }
 
@@ -147,7 +153,7 @@ export class Outbox {
 
   /**
    * Returns a copy of the contents for a move to another node. Unchanged contents keep their id, so that they arrive
-   * only once if several tabs move.
+   * only once if several tabs move to the same node.
    */
   pack(): PendingInput {
     const written = this.#written.peek();
@@ -184,6 +190,6 @@ function arrivedMoves(): readonly string[] {
 
 function noteArrived(moves: readonly string[]): void {
   if (moves.length > 0) {
-    writeCookie(arrivedCookie, [...new Set([...arrivedMoves(), ...moves])].slice(-arrivedMax).join('.'));
+    writeCookie(arrivedCookie, [...new Set([...arrivedMoves(), ...moves])].slice(-movesMax).join('.'));
   }
 }
