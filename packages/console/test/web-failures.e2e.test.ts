@@ -180,6 +180,60 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     await page.context().close();
   });
 
+  test.concurrent('a logout asks before it discards an unsent message', async () => {
+    const { page, room } = await openRoom();
+    const questions: string[] = [];
+    page.on('dialog', (dialog) => void (questions.push(dialog.message()) === 1 ? dialog.dismiss() : dialog.accept()));
+    const logOut = (): Promise<void> => page.getByRole('button', { name: 'Log out' }).click();
+    await fail(page, /api\/messages$/, 'no majority');
+    await write(page, 'unsent');
+    await logOut();
+    expect(await page.locator('.waiting').last().innerText()).toContain('unsent');
+    await logOut();
+    await loginForm(page).waitFor();
+    expect(questions).toEqual(Array(2).fill(`Log out and discard 1 unsent message to ${room}?`));
+    expect(await page.getByText('Your session has ended').count()).toBe(0);
+    await page.context().close();
+  });
+
+  test.concurrent('a newcomer gets one account although a response is lost, and keeps her texts when she is removed', async () => {
+    const [room, name] = ['board', 'cleo'].map((word) => word + randomBytes(2).toString('hex')) as [string, string];
+    const ann = await openAs(browser, 'ann', home);
+    await ann.request.post('/api/rooms/create', { data: { room } });
+    const made = await ann.request.post('/api/invitations', { data: { room, days: 1 } });
+    const page = await browser.newPage({ baseURL: home });
+    page.setDefaultTimeout(60_000);
+    await page.goto(`/${hashOf({ part: 'invitation', token: (await made.json()).invitation })}`);
+    await page.route('**/api/account', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+    await page.getByLabel('Choose a name').fill(name);
+    await page.getByLabel('Choose a password').fill(password);
+    await page.keyboard.press('Enter');
+    await page.getByText('The request got no response. Your account may have been created.').waitFor();
+    await page.getByRole('button', { name: 'Create account' }).click();
+    await page.getByRole('button', { name: 'People' }).waitFor();
+
+    const endOutage = await fail(page, /api\/messages$/, 'no majority');
+    await write(page, 'too late');
+    await page.locator('#text').fill('a draft');
+    await ann.request.post('/api/rooms/remove', { data: { room, name } });
+    await endOutage();
+    await page.locator('.refusal .waiting', { hasText: /too late.*Not sent/ }).waitFor();
+    expect([await page.getByLabel('Your draft').inputValue(), await findings(page)]).toEqual(['a draft', []]);
+
+    // The refusal also reaches her in another room.
+    const endSecondOutage = await fail(page, /api\/messages$/, 'no majority');
+    await page.getByRole('button', { name: 'Send again' }).click();
+    await page.goto('/#/chat/@ann');
+    await page.getByLabel('Message to @ann').waitFor();
+    await endSecondOutage();
+    await page.getByText(new RegExp(`Your message to ${room} is not sent: .* You wrote: too late`)).waitFor();
+
+    const { ticket } = await (await page.request.get('/api/session')).json();
+    await fetch(`${home}/api/logout`, { method: 'POST', body: ticket });
+    await page.getByText('Your session has ended').waitFor();
+    await Promise.all([page.close(), ann.context().close()]);
+  });
+
   test.concurrent('removing an attachment deletes only what was uploaded for the draft', async () => {
     const { page, room } = await openRoom();
     const url = (name: string): string => `/v1/dfs/files/.rooms/${room}/${name}`;
@@ -231,14 +285,20 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     const click = (name: string): Promise<void> => page.getByRole('button', { name }).click();
     const card = (text: string) => stored(page, `${text.length} bytes`).getByRole('link');
     const openFiles = (): Promise<void> => page.getByRole('link', { name: 'Room files' }).click();
-    const versions = page.getByRole('list', { name: 'Versions of offer.txt' }).getByRole('listitem');
+    const versions = async (): Promise<readonly string[]> => {
+      await click('Versions of offer.txt');
+      await page.locator('.versions ul').waitFor();
+      return page.locator('.versions li').allInnerTexts();
+    };
 
     await attach('wrong');
     await Promise.all([page.waitForResponse(/files\/erase/), remove.click()]);
     await send('the right one');
     await openFiles();
-    for (const name of ['Delete offer.txt', 'Undo', 'Versions of offer.txt']) await click(name);
-    await expect.poll(() => versions.allInnerTexts()).toEqual([expect.stringContaining('13 bytes')]);
+    await click('Delete offer.txt');
+    await page.getByText('No files yet.').waitFor();
+    await click('Undo');
+    expect(await versions()).toEqual([expect.stringContaining('13 bytes')]);
     await page.goto(`/#/chat/${room}`);
     await Promise.all([page.waitForEvent('download'), card('the right one').click()]);
 
@@ -251,8 +311,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     await card('the right one').click();
     await page.getByText('offer.txt cannot be downloaded. It was deleted').waitFor();
     await openFiles();
-    await click('Versions of offer.txt');
-    await expect.poll(() => versions.allInnerTexts()).toEqual([expect.stringContaining('9 bytes')]);
+    expect(await versions()).toEqual([expect.stringContaining('9 bytes')]);
     await page.context().close();
   });
 
@@ -368,13 +427,20 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     const page = await openAs(browser, longName, `${home}/#/chat/farewell`);
     await page.setViewportSize({ width: 390, height: 760 });
     await page.locator('#text').fill('a secret draft');
+    await page.request.post('/api/rooms/join', { data: { room: 'public' } });
+    await page.request.post('/api/rooms/create', { data: { room: 'shared' } });
+    await page.request.post('/api/rooms/add', { data: { room: 'shared', name: 'ann' } });
+    await page.request.post('/api/rooms/create', { data: { room: 'diary' } });
     await page.getByRole('button', { name: 'Your account' }).click();
     expect(await cutParts(page)).toEqual([]);
     await page.getByRole('button', { name: 'Delete account' }).click();
+    await page.getByText('Deleted with your account: the room diary.').waitFor();
     await page.keyboard.type('a wrong one');
     await page.keyboard.press('Enter');
     await page.getByText('The password is wrong.').waitFor();
     expect(await findings(page)).toEqual([]);
+    // The page learns from another request that the account is gone.
+    await page.route('**/api/account/delete', (route) => route.fetch().catch(() => {}));
     await page.getByLabel('Password').fill(password);
     await page.keyboard.press('Enter');
     await loginForm(page).waitFor();

@@ -171,12 +171,15 @@ test('an invitation makes an account that is in the room, and the files of a roo
     room,
     from: 'Ann',
   });
-  const register = async (name: string, link: string) => {
-    const response = await ask('/api/account', { body: { name, password, invitation: link } });
+  const register = async (name: string, link: string, secret = password) => {
+    const response = await ask('/api/account', { body: { name, password: secret, invitation: link } });
     return { status: response.status, headers: { cookie: response.headers.get('set-cookie')?.split(';', 1)[0] ?? '' } };
   };
   expect(await register('Mallory', 'a'.repeat(43))).toMatchObject({ status: 404 });
   const bob = await register('Bob', invitation);
+  // Bob can repeat his request, but nobody else gets his name.
+  expect(await register('Bob', invitation)).toMatchObject({ status: 200 });
+  expect(await register('Bob', invitation, 'another password')).toEqual({ status: 409, headers: { cookie: '' } });
   expect(await (await ask('/api/rooms/people?room=ours', bob)).json()).toMatchObject({ members: ['Ann', 'Bob'] });
 
   const path = '/v1/dfs/files/.rooms/ours/1/photo.PNG';

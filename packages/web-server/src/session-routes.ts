@@ -2,10 +2,12 @@
 // routes keep the token in a cookie (session.ts).
 // - `/api/session`: GET returns the logged-in user, POST logs in, and DELETE logs out.
 // - `/api/logout` ends the session of a ticket (tickets.ts), also for the page of another node.
-// - `/api/account` creates an account for an invited person, logs them in, and joins the invitation's room.
+// - `/api/account` creates an account for an invited person, logs them in, and joins the invitation's room. A
+//   repeated request completes these steps.
 // - `/api/account/delete` closes the user's account.
 // - `/api/invitations/find` looks up an invitation, and needs no session.
 // - `/api/password` changes the password.
+import type { GrpError } from '@grp/core';
 import { goneSignal, invalid } from '@grp/host/internal';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { changeOptions, type ChatAccess } from './chat-access.ts';
@@ -34,6 +36,12 @@ const invited = { ...login, invitation };
 const findable = { invitation };
 const passwords = { old: password, new: password };
 const confirmed = { password };
+
+/**
+ * Hashing a password needs more time than `changeOptions` allows. The page gives up after 20 seconds, and should learn
+ * before then if too few servers respond.
+ */
+const passwordOptions = { timeoutMs: 15_000 };
 
 export const logoutPath = '/api/logout';
 
@@ -70,7 +78,7 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
     const user = request.body.name.trim();
     const client = chat.as(undefined, request.ip);
     const signal = goneSignal(reply);
-    const token = await client.login(user, request.body.password, { signal });
+    const token = await client.login(user, request.body.password, { signal, ...passwordOptions });
     // Look up the name as it was registered, because the user may have typed `ann` for `Ann`.
     const [registered = user] = await client.users(user, { signal });
     const earlier = await sessionOf(parts, ticket, registered);
@@ -85,12 +93,12 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
   });
 
   app.post<{ Body: BodyOf<typeof invited> }>('/api/account', withBody(invited), async (request, reply) => {
-    const { body } = request;
-    // This throws if the invitation is not valid, before an account is created.
-    await chat.as(undefined).findInvitation(body.invitation);
-    await chat.as(undefined, request.ip).register(body.name.trim(), body.password, { invitation: body.invitation });
-    const { client, response } = await logIn(request, reply);
-    await client.join('', { invitation: body.invitation });
+    const taken = await register(chat, request);
+    // If the name is taken and the password fits, an earlier request has created the account but lost its response.
+    const { client, response } = await logIn(request, reply).catch((cause: GrpError) => {
+      throw cause.kind === 'denied' ? (taken ?? cause) : cause;
+    });
+    await client.join('', { invitation: request.body.invitation, ...passwordOptions });
     return response;
   });
   // This is a POST so that the invitation's token stays out of the URL, which may be logged.
@@ -100,13 +108,13 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
 
   app.post<{ Body: BodyOf<typeof passwords> }>('/api/password', withBody(passwords), async (request) => {
     const { body, ip } = request;
-    await chat.as(requireSession(request), ip).changePassword(body.old, body.new);
+    await chat.as(requireSession(request), ip).changePassword(body.old, body.new, passwordOptions);
     return {};
   });
 
   app.post<{ Body: BodyOf<typeof confirmed> }>('/api/account/delete', withBody(confirmed), async (request, reply) => {
     const session = requireSession(request);
-    await chat.as(session, request.ip).deleteAccount(request.body.password);
+    await chat.as(session, request.ip).deleteAccount(request.body.password, passwordOptions);
     chat.forget(session);
     setSession(reply, undefined, isSecure(request));
     return {};
@@ -121,6 +129,23 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
     await chat.as(session).logout(changeOptions);
     return {};
   });
+}
+
+/** Creates an invited person's account. If the name is taken, returns that error instead of throwing it. */
+async function register(
+  chat: ChatAccess,
+  { body, ip }: FastifyRequest<{ Body: BodyOf<typeof invited> }>,
+): Promise<GrpError | void> {
+  // This throws if the invitation is not valid, before an account is created.
+  await chat.as(undefined).findInvitation(body.invitation, passwordOptions);
+  const options = { invitation: body.invitation, ...passwordOptions };
+  return chat
+    .as(undefined, ip)
+    .register(body.name.trim(), body.password, options)
+    .catch((cause: GrpError) => {
+      if (cause.code !== 'CHAT_NAME_TAKEN') throw cause;
+      return cause;
+    });
 }
 
 /** Returns the session of a ticket, if it is still valid and belongs to `user`. */

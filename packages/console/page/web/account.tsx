@@ -1,9 +1,10 @@
 // The web page's forms for accounts: logging in (`Login`), accepting an invitation (`Invited`), and changing the
 // password or deleting the account (`Account`). app.tsx decides which of them to show. All three are built on the form
 // `Credentials`, and make their requests through the `SessionStore`.
+import { listText } from '@grp/core/internal';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Invitation } from '../../src/web/messages.ts';
+import type { Invitation, Room } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
 import { loadText, pause, type ApiError } from './requests.ts';
 import type { SessionStore } from './session.ts';
@@ -23,13 +24,15 @@ interface CredentialsProps {
   readonly action: string;
   /** Whether the button does something that cannot be undone. */
   readonly isDangerous?: boolean;
+  /** Shown after a transient error, if the request may have taken effect in spite of it. */
+  readonly doubt?: string;
   /** Called with the values of the fields, in order. If it rejects with an `ApiError`, the form shows the error. */
   readonly submit: (...values: readonly string[]) => Promise<unknown>;
   readonly children?: ComponentChildren;
 }
 
 /** A form for names and passwords, marked up so that password managers can fill in and save them. */
-function Credentials({ fields, action, isDangerous = false, submit, children }: CredentialsProps): JSX.Element {
+function Credentials({ fields, action, isDangerous = false, doubt, submit, children }: CredentialsProps): JSX.Element {
   const [values, setValues] = useState<readonly string[]>(fields.map(() => ''));
   const [problem, setProblem] = useState<string>();
   const [isBusy, setBusy] = useState(false);
@@ -40,9 +43,10 @@ function Credentials({ fields, action, isDangerous = false, submit, children }: 
     try {
       await submit(...values);
     } catch (cause) {
-      const { code, message, hint = '' } = cause as ApiError;
+      const { code, message, hint = '', isPassing } = cause as ApiError;
+      const advice = isPassing ? (doubt ?? hint) : hint;
       const hasName = fields.some(({ name }) => name === 'username');
-      setProblem(code === 'CHAT_LOGIN_REFUSED' && !hasName ? 'The password is wrong.' : `${message} ${hint}`);
+      setProblem(code === 'CHAT_LOGIN_REFUSED' && !hasName ? 'The password is wrong.' : `${message} ${advice}`);
     }
     setBusy(false);
   };
@@ -82,6 +86,9 @@ export function Login({ store }: { readonly store: SessionStore }): JSX.Element 
     <section class="login panel">
       <Credentials fields={[userName, password]} action="Log in" submit={store.logIn}>
         <h2>Log in with your chat account</h2>
+        {history.state === 'revoked' && (
+          <p role="status">Your session has ended, for example because your password was changed.</p>
+        )}
       </Credentials>
       <p class="faint">No account, or no password? Ask a colleague for an invitation.</p>
     </section>
@@ -126,7 +133,7 @@ export function Invited({ store, token }: { readonly store: SessionStore; readon
     enter();
   };
   const register = async (name = '', secret = ''): Promise<void> => {
-    await store.register(name, secret, token);
+    await store.register({ name, password: secret, invitation: token });
     enter();
   };
   return (
@@ -143,6 +150,7 @@ export function Invited({ store, token }: { readonly store: SessionStore; readon
             { ...newPassword, label: 'Choose a password' },
           ]}
           action="Create account"
+          doubt="Your account may have been created. Try again with the same name and password."
           submit={register}
         />
       )}
@@ -158,8 +166,7 @@ export function Invited({ store, token }: { readonly store: SessionStore; readon
 interface AccountProps {
   readonly name: string;
   readonly store: SessionStore;
-  /** Called once the account is deleted. */
-  readonly onDeleted: () => void;
+  readonly rooms: readonly Room[];
   readonly children: ComponentChildren;
 }
 
@@ -178,9 +185,31 @@ export function Account(props: AccountProps): JSX.Element {
   );
 }
 
+/** Says what goes with the account. The chat deletes a private room that nobody can enter any more. */
+function DeletionWarning({ rooms }: Pick<AccountProps, 'rooms'>): JSX.Element {
+  const lost = rooms
+    .filter(({ name, invitedOnly, members }) => invitedOnly === true && members === 1 && !name.startsWith('@'))
+    .map(({ name }) => name);
+  return (
+    <>
+      <p>
+        This cannot be undone. You are logged out on all devices, and nobody can use your name again. Your messages and
+        files stay, except in private rooms that have no other member.
+      </p>
+      {lost.length > 0 && (
+        <p>
+          <strong>
+            Deleted with your account: {lost.length === 1 ? 'the room' : 'the rooms'} {listText(lost)}.
+          </strong>
+        </p>
+      )}
+    </>
+  );
+}
+
 /** Shows `children` and the form to change the password, or else the form to delete the account. */
 function AccountDialog(props: AccountProps & { readonly onClose: () => void }): JSX.Element {
-  const { name, store, onDeleted, onClose, children } = props;
+  const { name, store, rooms, onClose, children } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [step, setStep] = useState<'start' | 'changed' | 'deleting'>('start');
   useLayoutEffect(() => dialog.current?.showModal(), []);
@@ -191,10 +220,6 @@ function AccountDialog(props: AccountProps & { readonly onClose: () => void }): 
   const change = async (old = '', next = ''): Promise<void> => {
     await store.ask('/api/password', { method: 'POST', body: { old, new: next } });
     setStep('changed');
-  };
-  const remove = async (secret = ''): Promise<void> => {
-    await store.ask('/api/account/delete', { method: 'POST', body: { password: secret } });
-    onDeleted();
   };
   return (
     <dialog ref={dialog} class="panel web" aria-label="Your account" onClose={onClose}>
@@ -211,6 +236,7 @@ function AccountDialog(props: AccountProps & { readonly onClose: () => void }): 
             { ...newPassword, label: 'New password' },
           ]}
           action="Change password"
+          doubt="Your password may have been changed. Try again: if the old one is then wrong, the new one is valid."
           submit={change}
         >
           {/* This hidden field tells password managers which account the new password belongs to. */}
@@ -218,11 +244,14 @@ function AccountDialog(props: AccountProps & { readonly onClose: () => void }): 
         </Credentials>
       )}
       {step === 'deleting' ? (
-        <Credentials fields={[password]} action="Delete my account for good" isDangerous submit={remove}>
-          <p>
-            This cannot be undone. You are logged out on all devices, and nobody can use your name again. Your messages
-            and files stay.
-          </p>
+        <Credentials
+          fields={[password]}
+          action="Delete my account for good"
+          doubt="Your account may have been deleted. If so, this page will log you out."
+          isDangerous
+          submit={store.deleteAccount}
+        >
+          <DeletionWarning rooms={rooms} />
         </Credentials>
       ) : (
         <button class="danger" onClick={() => setStep('deleting')}>

@@ -67,7 +67,7 @@ export function WebApp({ page }: { readonly page: Page }): JSX.Element {
         )}
         <span class="spring" />
         {session && (
-          <Account name={session.name} store={sessions} onDeleted={logOut}>
+          <Account name={session.name} store={sessions} rooms={chat.rooms.value}>
             <p class="row">
               <button onClick={toggleTheme}>{theme.value === 'dark' ? 'Light' : 'Dark'} colours</button>
               {permission === 'default' && (

@@ -155,15 +155,16 @@ function OpenRoom(props: ChatPanelProps & { readonly room: string }): JSX.Elemen
           {showsPeople && details !== undefined && <PeoplePanel {...{ chat, room, self, details }} />}
           <Log {...props} />
           {isWithClosedAccount(room, chat.rooms.value, chat.people.value) ? (
-            <p class="problem" role="status">
-              This account is closed, so you cannot write to it.
-            </p>
+            <div class="problem">
+              <p role="status">This account is closed, so you cannot write to it.</p>
+              <StrandedDraft chat={chat} room={room} />
+            </div>
           ) : (
             <Composer {...props} />
           )}
         </>
       ) : (
-        <Refusal chat={chat} room={room} refusal={refusal} />
+        <Refusal {...{ chat, room, self, refusal }} />
       )}
     </section>
   );
@@ -171,17 +172,18 @@ function OpenRoom(props: ChatPanelProps & { readonly room: string }): JSX.Elemen
 
 /**
  * Explains why a room cannot be shown. If its name is invalid, offers the closest valid name. If it has been replaced
- * by a room of the same name, offers that room.
+ * by a room of the same name, offers that room. The user can still copy what they have written for it.
  */
 function Refusal({
   chat,
   room,
+  self,
   refusal,
-}: Pick<ComposerProps, 'chat' | 'room'> & { readonly refusal: ApiError }): JSX.Element {
+}: Omit<ComposerProps, 'files'> & { readonly refusal: ApiError }): JSX.Element {
   const nearest = refusal.code === 'CHAT_ROOM_INVALID' && !room.startsWith('@') ? nearestRoom(room) : '';
   return (
-    <div class="refusal" role="alert">
-      <p>
+    <div class="refusal">
+      <p role="alert">
         {refusal.message} {refusal.hint}
       </p>
       {chat.hasSuccessor && <button onClick={() => chat.reopen()}>Open the room that has this name now</button>}
@@ -190,7 +192,29 @@ function Refusal({
           Open the room {nearest}
         </a>
       )}
+      {chat.outbox.unsent
+        .filter((one) => isSameRoom(one.room, room))
+        .map((one) => (
+          <Waiting key={one.id} {...{ chat, one, self }} />
+        ))}
+      <StrandedDraft chat={chat} room={room} />
     </div>
+  );
+}
+
+/** Shows the draft for a room that takes no more messages, so that the user can copy or delete it. */
+function StrandedDraft({ chat: { outbox }, room }: Pick<ComposerProps, 'chat' | 'room'>): JSX.Element | null {
+  if (outbox.draft(room) === '') return null;
+  return (
+    <label>
+      Your draft, which cannot be sent
+      <textarea
+        rows={4}
+        dir="auto"
+        value={outbox.draft(room)}
+        onInput={({ currentTarget }) => outbox.setDraft(room, currentTarget.value)}
+      />
+    </label>
   );
 }
 

@@ -10,7 +10,7 @@
 // Requests go through `sessions.ask`, which throws an `ApiError`. Its `isPassing` is true if the error is transient.
 import { batch, effect, signal, untracked } from '@preact/signals';
 import { isSameRoom, peopleUrl, type Message, type Room, type RoomDetails } from '../../src/web/messages.ts';
-import type { SharedFile } from '../../src/web/text.ts';
+import { plainText, type SharedFile } from '../../src/web/text.ts';
 import { Mentions } from './mentions.ts';
 import type { Outbox } from './outbox.ts';
 import { ApiError, fileUrl, requestId } from './requests.ts';
@@ -66,9 +66,19 @@ export class ChatStore {
       // The stream may have ended because the room was deleted, which `pollPeople` detects.
       onStreamEnded: () => this.pollPeople(),
     });
-    this.sender = new Sender(sessions, outbox, (room, message) => {
-      if (isSameRoom(room, this.#room) && !this.timeline.isInPast.value) this.timeline.add([message]);
-    });
+    this.sender = new Sender(
+      sessions,
+      outbox,
+      (room, message) => {
+        if (isSameRoom(room, this.#room) && !this.timeline.isInPast.value) this.timeline.add([message]);
+      },
+      ({ room, text }, problem) => {
+        // The current room shows the message itself. Another room may no longer be in the user's list.
+        if (!isSameRoom(room, this.#room)) {
+          outbox.fail(`Your message to ${room} is not sent: ${problem} You wrote: ${plainText(text)}`);
+        }
+      },
+    );
     this.search = new Search(sessions);
     this.mentions = new Mentions(sessions, this.rooms);
 

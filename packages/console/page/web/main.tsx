@@ -9,6 +9,7 @@
 // - `chat` (chat-store.ts) holds rooms and messages, and `outbox` (outbox.ts) holds drafts, unsent messages and the
 //   reports of failed actions.
 // - `files` (file-store.ts) holds the listing of files and the uploads.
+import { listText, plural } from '@grp/core/internal';
 import { effect, signal } from '@preact/signals';
 import { render } from 'preact';
 import { firstRoom } from '../../src/web/messages.ts';
@@ -20,7 +21,7 @@ import { WebApp } from './app.tsx';
 import { carryTicket, logoutKey } from './logout.ts';
 import { createMover } from './mover.ts';
 import { pause } from './requests.ts';
-import { createSession } from './session.ts';
+import { createSession, type EndCause } from './session.ts';
 import { ChatStore } from './chat-store.ts';
 import { FileStore } from './file-store.ts';
 import { Outbox } from './outbox.ts';
@@ -43,7 +44,7 @@ if (carriedInput?.name !== undefined) {
   takeEarlyKeys();
 }
 
-const sessions = createSession({ restart: (others) => void restart(others) });
+const sessions = createSession({ restart: (others, cause) => void restart(others, cause) });
 // Open the user's outbox before the chat starts to send from it.
 sessions.session.subscribe((session) => {
   if (session === undefined) return;
@@ -101,10 +102,13 @@ function takeEarlyKeys(): void {
  * Loads the page afresh after a session has ended, so that nothing of that user remains in it. It waits for a node that
  * can serve the page, because the browser would otherwise show an error of its own.
  */
-async function restart(others: readonly string[]): Promise<void> {
+async function restart(others: readonly string[], cause: EndCause | undefined): Promise<void> {
   chat.mentions.notifier.closeAll();
+  if (cause === 'deleted') outbox.clear();
   files.abandon();
   if (place.value.part !== 'invitation') resetUrl();
+  // The history's state survives the reload, and lets the login form explain itself.
+  history.replaceState(cause, '');
   for (;;) {
     // A proxy responds even while the node behind it is down, so check the status.
     const probe = await fetch('/livez', { signal: AbortSignal.timeout(3_000) }).catch(() => undefined);
@@ -121,7 +125,15 @@ function abandonRequests(): void {
   outbox.abandon();
 }
 
+/** Logs out, but asks first if that would discard a message or an upload. */
 function logOut(): void {
+  const [{ unsent }, uploads] = [outbox, files.uploads.value];
+  const rooms = listText([...new Set(unsent.map(({ room }) => room))]);
+  const losses = [
+    ...(unsent.length > 0 ? [`${plural(unsent.length, 'unsent message')} to ${rooms}`] : []),
+    ...(uploads.length > 0 ? [plural(uploads.length, 'unfinished upload')] : []),
+  ];
+  if (losses.length > 0 && !confirm(`Log out and discard ${losses.join(', and ')}?`)) return;
   outbox.clear();
   files.abandon();
   resetUrl();

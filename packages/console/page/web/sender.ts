@@ -8,19 +8,23 @@ import type { SessionStore } from './session.ts';
 
 /** Called when a server has stored a message that was sent to `room`, just before it leaves the outbox. */
 type OnConfirmed = (room: string, message: Message) => void;
+/** Called when a server has refused a message for good. */
+type OnRefused = (one: Unsent, problem: string) => void;
 
 export class Sender {
   readonly #sessions: SessionStore;
   readonly #outbox: Outbox;
   readonly #onConfirmed: OnConfirmed;
+  readonly #onRefused: OnRefused;
   #isDelivering = false;
   /** The ids of the messages that were in the outbox at the last call of `deliverLeftOver`. */
   #unsentAtLastPoll = new Set<string>();
 
-  constructor(sessions: SessionStore, outbox: Outbox, onConfirmed: OnConfirmed) {
+  constructor(sessions: SessionStore, outbox: Outbox, onConfirmed: OnConfirmed, onRefused: OnRefused) {
     this.#sessions = sessions;
     this.#outbox = outbox;
     this.#onConfirmed = onConfirmed;
+    this.#onRefused = onRefused;
   }
 
   /** Queues a refused message again, with the same id. */
@@ -64,6 +68,7 @@ export class Sender {
         if (isPassing) await pause();
         else {
           this.#outbox.unsent = this.#outbox.unsent.map((other) => (other.id === id ? { ...other, problem } : other));
+          this.#onRefused(one, problem);
         }
       }
     }

@@ -12,7 +12,7 @@
 import { effect, signal, type ReadonlySignal } from '@preact/signals';
 import { isThere } from '../browser.ts';
 import { beginLogout, carriedTicket, finishLogout, isLogoutPending } from './logout.ts';
-import { ask, away, pause, type ApiError, type RequestOptions } from './requests.ts';
+import { ask, away, pause, ApiError, type RequestOptions } from './requests.ts';
 
 export interface Session {
   readonly name: string;
@@ -33,13 +33,22 @@ export interface Session {
 
 export type SessionStore = ReturnType<typeof createSession>;
 
+/** Why the chat no longer accepts a session: this page has `deleted` the account, or it was `revoked` elsewhere. */
+export type EndCause = 'revoked' | 'deleted';
+
+interface NewAccount {
+  readonly name: string;
+  readonly password: string;
+  readonly invitation: string;
+}
+
 /** What a session needs from its page. */
 interface SessionPage {
   /**
    * Loads the page afresh, which discards everything that it holds of the ended session.
    * @param others the nodes to use if this one is away
    */
-  readonly restart: (others: readonly string[]) => void;
+  readonly restart: (others: readonly string[], cause: EndCause | undefined) => void;
 }
 
 /** Creates the store that tracks the session and the health of the node, and starts to ask who is logged in. */
@@ -53,6 +62,7 @@ export function createSession(page: SessionPage) {
   /** When the chat became stalled, in Unix ms. Undefined while it works. */
   const stalledSince = signal<number | undefined>(undefined);
   let hasEnded = false;
+  const deletion = accountDeletion(askAndWatch, end);
   /** The URLs of this page on other nodes, as the session last reported them. */
   let others: readonly string[] = [];
 
@@ -70,25 +80,26 @@ export function createSession(page: SessionPage) {
       const { code } = cause as ApiError;
       // A request can time out although the node is up, for example while the chat has no majority. So probe the node
       // before declaring it away. (The empty URL means this page's node.)
-      if (code === away && !(await isThere(''))) awaySince.value ??= Date.now();
-      else awaySince.value = undefined;
-      if (code === 'CHAT_NOT_LOGGED_IN' && sessionAtStart) end();
-      throw cause;
+      const isAway = code === away && !(await isThere(''));
+      awaySince.value = isAway ? (awaySince.peek() ?? Date.now()) : undefined;
+      if (code === 'CHAT_NOT_LOGGED_IN' && sessionAtStart) end(deletion.causeOfRefusal());
+      throw code === away && !isAway ? new ApiError(away, 'The request got no response.', true) : cause;
     }
   }
 
   /** Ends the page's session: it hides the user's data immediately, and then reloads. Further calls do nothing. */
-  function end(): void {
+  function end(cause?: EndCause): void {
     if (hasEnded) return;
     hasEnded = true;
     session.value = undefined;
-    void finishLogout(others).then(() => page.restart(others));
+    void finishLogout(others).then(() => page.restart(others, cause));
   }
 
   /** Applies what the node has said about the session. Reloads the page if it was serving a different session. */
   function adopt(reported: Session | null): void {
     const current = session.peek();
-    if (current && (current.name !== reported?.name || current.proof !== reported.proof)) end();
+    const isOver = current && (current.name !== reported?.name || current.proof !== reported.proof);
+    if (isOver) end(reported === null ? deletion.causeOfRefusal() : undefined);
     if (hasEnded) return;
     session.value = reported;
     if (reported !== null) ({ others } = reported);
@@ -128,11 +139,30 @@ export function createSession(page: SessionPage) {
     ask: askAndWatch,
     logIn: (name = '', password = '') => startSession('/api/session', { name, password, ticket: carriedTicket() }),
     /** Creates an account with an invitation, and logs in. */
-    register: (name: string, password: string, invitation: string) =>
-      startSession('/api/account', { name, password, invitation }),
+    register: (account: NewAccount) => startSession('/api/account', account),
+    deleteAccount: deletion.run,
     logOut(): void {
       beginLogout(session.peek()?.ticket);
       end();
+    },
+  };
+}
+
+/** Deletes the account, and remembers that, because another request may find the session gone before this one ends. */
+function accountDeletion(
+  send: (path: string, options: RequestOptions) => Promise<unknown>,
+  end: (cause: EndCause) => void,
+) {
+  let mayBeDeleted = false;
+  return {
+    causeOfRefusal: (): EndCause => (mayBeDeleted ? 'deleted' : 'revoked'),
+    run: async (password = ''): Promise<void> => {
+      mayBeDeleted = true;
+      await send('/api/account/delete', { method: 'POST', body: { password } }).catch((cause: ApiError) => {
+        mayBeDeleted = cause.isPassing;
+        throw cause;
+      });
+      end('deleted');
     },
   };
 }
