@@ -8,7 +8,7 @@ import type { Clock } from '@grp/core';
 import { parseRecord, settlesWithin } from '@grp/core/internal';
 import type { History, HistoryKind } from '@grp/host/internal';
 import { LastResponses } from './cluster/cluster-model.ts';
-import type { ClusterModel, NodeRow } from './cluster/cluster-state.ts';
+import type { NodeRow } from './cluster/cluster-state.ts';
 import type { ClusterView } from './cluster/cluster.ts';
 import { summarize, type ClusterSummary } from './health/summary.ts';
 import { eventLines, type EventLine } from './history/event-lines.ts';
@@ -113,7 +113,7 @@ export function createOverview({ cluster, clock, history, get, name: ownName }: 
       incidents.observe(model, now);
       const failedJobs = await jobIncidents.of(model.jobs, now);
       return {
-        ...summarize(withoutTimesOf(incidents.untimedNodes(), model)),
+        ...summarize({ ...model, rows: incidents.withFailureTimes(model.rows) }),
         incidents: [...incidents.incidents(), ...failedJobs]
           .toSorted((a, b) => b.startedAt - a.startedAt)
           .slice(0, incidentsMax),
@@ -122,12 +122,6 @@ export function createOverview({ cluster, clock, history, get, name: ownName }: 
       };
     },
   };
-}
-
-/** Keeps the headline from dating the failure of these nodes to the partition during which they have failed. */
-function withoutTimesOf(nodes: readonly string[], model: ClusterModel): ClusterModel {
-  const noTimes = { changedAt: undefined, silentSince: undefined };
-  return { ...model, rows: model.rows.map((row) => (nodes.includes(row.name) ? { ...row, ...noTimes } : row)) };
 }
 
 /** Parses a history, which has one JSON object per line. Invalid lines are skipped. */

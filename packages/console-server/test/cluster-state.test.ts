@@ -482,7 +482,10 @@ test('a service reports who leads, who votes, who only learns, and who is cut of
     { name: 'n4', reach: 'refused' },
     { name: 'n5', reach: 'silent' },
   ];
-  const nodes = [server('n1', 'n1'), server('n2', 'n1'), server('n3', null), ...gone, server('n6', 'n1')];
+  const notReady = [{ role: 'kv', code: 'no-leader', since: new Date(0).toISOString() }];
+  const status = { startedAt: new Date(0).toISOString(), process: { wallMs: 600_000 }, notReady };
+  const cut = { ...server('n3', null), documents: { ...server('n3', null).documents, 'node.status': status } };
+  const nodes = [server('n1', 'n1'), server('n2', 'n1'), cut, ...gone, server('n6', 'n1')];
   expect(servicesOf(clusterModel({ nodes }))[0]?.seats?.map((seat) => Object.values(seat).join(' '))).toEqual([
     'n1 leader works',
     'n2 voter works',
@@ -491,6 +494,23 @@ test('a service reports who leads, who votes, who only learns, and who is cut of
     'n5 voter away',
     'n6 learner works',
   ]);
+});
+
+test.each([
+  ['before anybody has noticed', ['n5', 'n5', 'n5', 'n5'], undefined, 'waits waits waits waits down'],
+  ['once some have noticed', ['n5', null, 'n5', null], undefined, 'waits waits waits waits down'],
+  ['if only a follower names the next', ['n5', 'n1', 'n5', 'n5'], 'n1', 'works works waits waits down'],
+  ['before all know the next', ['n1', 'n5', 'n1', null], 'n1', 'works waits works waits down'],
+])('after the death of the leader, %s, nobody is cut off', (_when, followed, leader, states) => {
+  const voters = ['n1', 'n2', 'n3', 'n4', 'n5'];
+  const nodes = followed.map((one, index) => {
+    const id = voters[index];
+    const status = { id, role: id === one ? 'leader' : 'follower', term: one === 'n1' ? 3 : 2, leader: one, voters };
+    return { name: id, reach: 'ok', documents: { 'raft.status kv': status } };
+  });
+  const [service] = servicesOf(clusterModel({ nodes: [...nodes, { name: 'n5', reach: 'refused' }] }));
+  expect(service).toMatchObject({ leader, running: 4 });
+  expect(service?.seats?.map(({ state }) => state).join(' ')).toBe(states);
 });
 
 test('without a leader of the store, a job cannot run, however its last run ended', () => {

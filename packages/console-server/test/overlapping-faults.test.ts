@@ -158,14 +158,15 @@ test('if a node crashes alone behind a cut, the history says that the time is no
     'n3 was cut off from n1 and n2 10-20',
     expect.stringMatching(/^n3 is down 20- It is not known when n3 failed\./),
   ]);
-  expect(log.untimedNodes()).toEqual(['n3']);
+  expect(headlineWith(log, seenFrom('n1', [running('n1', { n3: ['down', 10] }), ...nodes.slice(1)]))).toMatch(
+    /^n3 is down\./,
+  );
 });
 
 test('a plain crash has its time', () => {
   const log = logOf(leads(5, ['n3'], 1, null), swim(10, ['n1'], 'down', ['n3']));
   log.observe(clusterModel({ nodes: [{ name: 'n3', reach: 'refused' }] }, atSecond(100)), atSecond(100));
   expect(cardsOf(log)).toEqual([expect.stringMatching(/^n3 is down 10-(?! It is not known)/)]);
-  expect(log.untimedNodes()).toEqual([]);
 });
 
 /** The status of each member that is not simply alive, and the second at which it last changed. */
@@ -188,6 +189,8 @@ const textOf = (model: ClusterModel): string =>
   summarize(model)
     .headlines.map((headline) => findingText(headline, secondOf))
     .join('\n');
+const headlineWith = (log: IncidentLog, model: ClusterModel): string =>
+  textOf({ ...model, rows: log.withFailureTimes(model.rows) });
 
 describe('the headline', () => {
   const ended = { name: 'n4', reach: 'refused' };
@@ -228,6 +231,29 @@ describe('the headline', () => {
       running('n3', { n1: ['alive', 50], n4: ['down', 50] }, {}, { startedAt: iso(50) }),
     ];
     expect(textOf(seenFrom('n1', [...nodes, ended]))).toContain('n4 is down since 10');
+  });
+
+  test('has the time of the history while a node is silent, suspected and down', () => {
+    const log = new IncidentLog();
+    const texts = [
+      ['alive', -100],
+      ['suspect', 98],
+      ['down', 99],
+    ].map(([state, second]) => {
+      const n1 = running('n1', seenAs(['n4'], String(state), Number(second)));
+      const model = seenFrom('n1', [n1, { ...ended, silentSince: atSecond(96) }]);
+      log.observe(model, atSecond(100));
+      return /n4 .* since \d+/.exec(headlineWith(log, model))?.[0];
+    });
+    expect(texts).toEqual(['n4 does not respond since 96', 'n4 is slow to respond since 96', 'n4 is down since 96']);
+    expect(cardsOf(log)).toEqual(['n4 is down 96-']);
+  });
+
+  test('keeps the time of a crash behind a partition when the witnesses do not respond', () => {
+    const events = [between(10, 'down', small, large), swim(40, ['n3', 'n5'], 'down', ['n4'])];
+    const log = logOf(...events, between(60, 'alive', small, ['n3', 'n5']));
+    const model = seenFrom('n1', [running('n1', { n4: ['down', 10] }), ended]);
+    expect(headlineWith(log, model)).toContain('n4 is down since 40');
   });
 
   test('and the history do not claim an outage of the nodes that are out of reach', () => {

@@ -100,7 +100,7 @@ describe.runIf(noBrowser === undefined && isLong)(`the console of 50 nodes (npm 
     expect(performance.now() - began).toBeLessThan(1_000 + busyMs);
     const filter = `getComputedStyle(document.querySelector('[data-stale=true]')).filter`;
     expect(await page.evaluate(filter)).toContain('grayscale');
-    await page.getByText(`${serverName} has not responded since`).waitFor();
+    await page.getByText(`${serverName} does not respond. This page`).waitFor();
     expect(server.http).not.toContain(new URL(page.url()).origin);
     await page.locator(`tr[data-node=${serverName}]:not([data-state=alive])`).waitFor();
   });

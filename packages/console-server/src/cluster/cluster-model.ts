@@ -114,11 +114,12 @@ function raftGroups(rows: readonly NodeRow[]): readonly RaftGroup[] {
       inNewestTerm.find(({ role }) => role === 'leader') ?? inNewestTerm.find(({ leader }) => leader !== undefined);
     // If the leader's own report is missing, take the word of a follower.
     const followed = leaderSource?.role === 'leader' ? leaderSource.node : leaderSource?.leader;
-    // A leader that has stepped down knows so before its followers do, so its own report overrides theirs.
+    // Followers go on naming a leader for a while after it has stepped down or its process has ended.
     const hasSteppedDown = inNewestTerm.some(
       (one) => one.node === followed && one.role !== 'leader' && one.leader === undefined,
     );
-    const leader = hasSteppedDown ? undefined : followed;
+    const hasDied = rows.some((row) => row.name === followed && hasEnded(row));
+    const leader = hasSteppedDown || hasDied ? undefined : followed;
 
     // Take the voters from the server with the most trustworthy configuration, preferably the leader.
     const informed = bestInformed(servers.flatMap(({ node, facts }) => (facts ? { ...facts, node, ageMs: 0 } : [])));

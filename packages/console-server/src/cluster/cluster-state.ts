@@ -117,7 +117,7 @@ export interface NodeRow extends Side {
   readonly rttMs: number | undefined;
   /**
    * When `state` last changed. If the node is down and SWIM has no such time, when it last responded. If it was cut off
-   * before it ended, see `withCrashTime` in cluster-model.ts.
+   * before it ended, see `withCrashTime` in cluster-model.ts. The overview replaces it with the time in the history.
    */
   readonly changedAt: number | undefined;
   /**

@@ -36,18 +36,24 @@ export function seatsOfLog(rows: Rows, group: RaftGroup, missing: readonly strin
     if (own === undefined && missing.includes(id) && row !== undefined && isThere(row)) {
       return { node, part, state: 'down' };
     }
-    const state = stateOf(row, leader, own && own.leader === leader);
-    return { node, part, state: state === 'cut' && hasJustLostLeader(row, group.name) ? 'waits' : state };
+    // A follower's report can name a new leader whose own report is a moment older.
+    const state = stateOf(row, leader, own && (own.leader === leader || node === leader));
+    return { node, part, state: state === 'cut' && !isKnownCut(row, group.name) ? 'waits' : state };
   });
 }
 
 /**
- * Whether the node has lacked a leader for only a moment, and is not known to be cut off. That is normal during an
- * election, so its seat must not show it as cut off.
+ * Whether the node is behind a partition, or has lacked a leader for more than a moment. That it does not follow the
+ * newest leader is not enough, because this is normal during an election.
  */
-function hasJustLostLeader(row: NodeRow | undefined, group: string): boolean {
+function isKnownCut(row: NodeRow | undefined, group: string): boolean {
   const reason = row?.notReady.find(({ role, code }) => code === 'no-leader' && role === roleOfGroup(group));
-  return reason?.isBrief === true && row?.isCutOff !== true;
+  return row?.isCutOff === true || reason?.isBrief === false;
+}
+
+/** Returns the node in the leader's seat, unless that node has failed. */
+export function leaderIn(seats: readonly Seat[]): string | undefined {
+  return seats.find(({ part, state }) => part === 'leader' && state !== 'down' && state !== 'away')?.node;
 }
 
 /** Returns the seats of the members in a view of a multicast group (the role gms). */

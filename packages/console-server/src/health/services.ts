@@ -18,7 +18,7 @@ import { putSpare, readSpare, underReplicatedIn } from './file-health.ts';
 import { logName, reportsOn } from '../cluster/group-reports.ts';
 import { number } from '../cluster/read.ts';
 import { otherSideText } from './split-groups.ts';
-import { seatsOfGroup, seatsOfLog, type Seat } from './seats.ts';
+import { leaderIn, seatsOfGroup, seatsOfLog, type Seat } from './seats.ts';
 
 type Rows = readonly NodeRow[];
 
@@ -51,7 +51,7 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     const note = name === filesGroup && 'files' in repair ? repairText(model) : noteOf(rows, name, leader);
     return {
       name: logName(name),
-      leader,
+      leader: leaderIn(seats),
       servers: voters.length,
       running,
       // A negative spare means a lost majority, so lagging voters and a lack of file servers must not take it below 0.
@@ -67,7 +67,7 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     const own = rows.find((row) => row.isSelf && row.group !== undefined && same.includes(row.group))?.group;
     const split = own && otherSideText(rows, own);
     const newest = own && split ? own : same.reduce((best, part) => (part.view > best.view ? part : best));
-    const { group, leader, members, sequence } = newest;
+    const { group, members, sequence } = newest;
     const seats = seatsOfGroup(rows, newest);
     const running = seats.filter(
       ({ node, state }) => state === 'works' || rows.some((row) => row.name === node && isThere(row)),
@@ -78,7 +78,7 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     const note = [`${plural(sequence, 'message')} so far`, split].filter(Boolean).join(' · ');
     services.push({
       name: `the group ${group}`,
-      leader,
+      leader: leaderIn(seats),
       servers: members.length,
       running,
       spare,

@@ -105,8 +105,8 @@ export class IncidentLog {
   readonly #lastNews = new Map<string, { readonly isDown: boolean; readonly reportedAt: number }>();
   /** For each log, the newest fact about its leader. */
   readonly #leaders = new Map<string, RoleFact>();
-  /** Nodes that did not respond at the last check. */
-  readonly #silent = new Set<string>();
+  /** Nodes that did not respond at the last check, each with the time of its `lost` fact, if it has one. */
+  readonly #silent = new Map<string, number | undefined>();
   /** Nodes whose hosts refused connections at the last check. */
   readonly #ended = new Set<string>();
   /** The members whose multicast messages are blocked, each with the time at which that fact was received here. */
@@ -223,9 +223,10 @@ export class IncidentLog {
     }
     if (silentSince === undefined || this.#silent.has(name)) return undefined;
 
-    this.#silent.add(name);
     // Nodes are asked only while somebody is watching, so an old last response says nothing about when the node failed.
-    return now - silentSince < staleMs ? { kind: 'lost', at: silentSince, by: name, node: name } : undefined;
+    const at = now - silentSince < staleMs ? silentSince : undefined;
+    this.#silent.set(name, at);
+    return at === undefined ? undefined : { kind: 'lost', at, by: name, node: name };
   }
 
   /** Returns an `ended` fact if a node's host has just begun to refuse connections. */
@@ -454,11 +455,22 @@ export class IncidentLog {
     return ['Both sides of the multicast group continued.', `${lost} are lost.`];
   }
 
-  /** Returns the nodes that are down now, but whose time of failure is not known. */
-  untimedNodes(): readonly string[] {
-    if (this.#ended.size === 0) return [];
-    const absences = this.#conclude().failures.flat();
-    return absences.filter(({ isUntimed, backAt }) => isUntimed && backAt === undefined).map(({ node }) => node);
+  /**
+   * Dates each absent node as the history does, so that a failure has one time. The membership's time is later, because
+   * it says when the node was suspected or declared down. It can also be earlier, if the node was cut off before.
+   */
+  withFailureTimes(rows: readonly NodeRow[]): readonly NodeRow[] {
+    const isGone = ({ state }: NodeRow): boolean => state === 'down' || state === 'left';
+    const absences = rows.some(isGone) ? this.#conclude().failures.flat() : [];
+    return rows.map((row) => {
+      // If a suspect is declared down, its absence will begin at this time.
+      if (row.state === 'suspect') return { ...row, changedAt: this.#silent.get(row.name) ?? row.changedAt };
+      const absence = absences.findLast(({ node }) => node === row.name);
+      if (!isGone(row) || absence === undefined || (absence.backAt ?? absence.removedAt) !== undefined) return row;
+      return absence.isUntimed
+        ? { ...row, changedAt: undefined, silentSince: undefined }
+        : { ...row, changedAt: absence.startedAt };
+    });
   }
 
   /** The incidents, newest first. */

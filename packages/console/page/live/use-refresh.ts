@@ -2,8 +2,11 @@ import { useEffect } from 'preact/hooks';
 
 const refreshMs = 3_000;
 
-/** Calls `refresh` again and again while the component is mounted, except while the tab is hidden. */
-export function useRefresh(refresh: () => Promise<void>): void {
+/**
+ * Calls `refresh` again and again while the component is mounted, except while the tab is hidden. A new `subject` makes
+ * it start again immediately.
+ */
+export function useRefresh(refresh: () => Promise<void>, subject?: unknown): void {
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined;
     let isShown = true;
@@ -16,5 +19,5 @@ export function useRefresh(refresh: () => Promise<void>): void {
       isShown = false;
       clearTimeout(timer);
     };
-  }, []);
+  }, [subject]);
 }
