@@ -2,7 +2,7 @@
 // and the messenger do. A node sends its authority along with its own certificate, so the client picks it out of the
 // chain by its fingerprint. This file doesn't load the encoder for certificates.
 import { X509Certificate } from 'node:crypto';
-import { connect, type DetailedPeerCertificate, type TLSSocket } from 'node:tls';
+import { connect, type ConnectionOptions, type DetailedPeerCertificate, type TLSSocket } from 'node:tls';
 import type { Check, HostPort } from '@grp/core';
 import { is } from '@grp/core/internal';
 import { fingerprintOf, serverNameOf } from './fingerprint.ts';
@@ -23,6 +23,21 @@ export function issuingAuthority(socket: TLSSocket, fingerprint: string): string
   // Anybody can present a copy of the authority's certificate, so its signature on the server's is what counts.
   const isIssued = fingerprintOf(authority.publicKey) === fingerprint && own.verify(authority.publicKey);
   return isIssued && own.checkHost(serverNameOf(fingerprint)) !== undefined ? authority.toString() : undefined;
+}
+
+const handshakeMs = 5_000;
+
+/** Whether a server's certificate comes from a cluster key. Resolves with false if the handshake fails. */
+export function hasDerivedCertificate(options: ConnectionOptions & HostPort): Promise<boolean> {
+  const socket = connect({ ...options, timeout: handshakeMs });
+  return new Promise<boolean>((resolve) => {
+    socket.once('secureConnect', () => {
+      const { raw }: Partial<DetailedPeerCertificate> = socket.getPeerCertificate(true).issuerCertificate ?? {};
+      const fingerprint = raw && fingerprintOf(new X509Certificate(raw).publicKey);
+      resolve(fingerprint !== undefined && issuingAuthority(socket, fingerprint) !== undefined);
+    });
+    for (const event of ['error', 'timeout', 'close']) socket.on(event, () => resolve(false));
+  }).finally(() => socket.destroy());
 }
 
 /** What `findAuthority` has learnt about a server. */

@@ -6,11 +6,12 @@ import { expect, onTestFinished, test } from 'vitest';
 import { Access } from '../src/client/access.ts';
 import { openRelay } from '../src/commands/console/relay.ts';
 
-async function node(name: string) {
+/** @param handle replaces the echo of the request's body */
+async function node(name: string, handle: RequestListener = (request, response) => request.pipe(response)) {
   const seen: IncomingHttpHeaders[] = [];
   const server = createServer((request, response) => {
     seen.push(request.headers);
-    request.pipe(response.setHeader('x-node', name));
+    handle(request, response.setHeader('x-node', name));
   });
   const [port] = await freePorts(1);
   await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
@@ -43,6 +44,45 @@ test('the console continues through the next node, and says so once', async () =
   expect(moves).toEqual([[ann.url, bob.url]]);
   bob.stop();
   expect((await fetch(relay.url)).status).toBe(502);
+});
+
+async function relayTo(...urls: readonly string[]) {
+  const relay = await openRelay({ urls, access: new Access({}), onMoved: () => {} });
+  onTestFinished(() => relay.close());
+  return (path: string, method = 'GET'): Promise<Response> => fetch(relay.url + path, { method });
+}
+
+test('the relay continues at the nodes of the overview that respond and may get a token', async () => {
+  const [bob, silent] = [await node('bob'), await node('silent')];
+  // This address leads to the same server, but does not count as loopback.
+  const exposed = silent.url.replace('127.0.0.1', '0.0.0.0');
+  const nodes = [
+    { reach: 'silent', http: silent.url },
+    { reach: 'ok', http: exposed },
+    { reach: 'ok', http: bob.url },
+  ];
+  const ann = await node('ann', (_request, response) => response.end(JSON.stringify({ nodes })));
+  const ask = await relayTo(ann.url);
+  expect(await (await ask('/v1/cluster/overview')).json()).toEqual({ nodes });
+  ann.stop();
+  expect((await ask('/v1/jobs')).headers.get('x-node')).toBe('bob');
+  expect(silent.seen).toEqual([]);
+});
+
+test('the relay says so if it knows no other node', async () => {
+  const ann = await node('ann');
+  ann.stop();
+  expect(await (await (await relayTo(ann.url))('/v1/jobs')).text()).toContain('knows no other node');
+});
+
+test('a change goes to the next node only if it cannot have arrived, but a read always does', async () => {
+  const [dying, bob] = [await node('dying', (request) => request.socket.destroy()), await node('bob')];
+  const post = async (path: string): Promise<Response> => (await relayTo(dying.url, bob.url))(path, 'POST');
+  expect(await (await post('/v1/jobs/report/run')).text()).toContain('may or may not be stored');
+  expect(bob.seen).toEqual([]);
+  expect((await post('/v1/kv/range')).headers.get('x-node')).toBe('bob');
+  dying.stop();
+  expect((await post('/v1/jobs/report/run')).headers.get('x-node')).toBe('bob');
 });
 
 test('what the page sends reaches the node as if it had served the page', async () => {

@@ -1,7 +1,11 @@
+import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { createNode } from '@grp/node';
+import { cert, key } from '@grp/testkit/certificate';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { consoleFolder } from '../src/commands/console/page.ts';
 import { runGrp, startGrp } from './support/process.ts';
@@ -83,6 +87,55 @@ test('console serves the page for a node inside another program, which has none'
   opened.child.kill('SIGTERM');
   expect(await opened.ended).toBe(0);
 });
+
+test.each(['the cluster key', 'elsewhere'])(
+  'console relays for a token only if it must: certificate from %s',
+  async (source) => {
+    const dir = await temporaryFolder();
+    const file = async (name: string, content: string | Buffer): Promise<string> => {
+      await writeFile(join(dir, name), content, { mode: 0o600 });
+      return join(dir, name);
+    };
+    const token = 'a-token-of-a-colleague';
+    const keyFile = await file('cluster.key', randomBytes(32).toString('base64'));
+    const tokenFlags = ['--token-file', await file('token', token)];
+    const own =
+      source === 'elsewhere' ? ['--tls-cert', await file('cert', cert), '--tls-key', await file('key', key)] : [];
+    const node = startGrp([
+      'node',
+      'start',
+      '--bind',
+      '127.0.0.1:0',
+      '--key-file',
+      keyFile,
+      ...tokenFlags,
+      ...own,
+      '--json',
+    ]);
+    onTestFinished(() => void node.child.kill('SIGKILL'));
+    const { http } = JSON.parse(await node.line(/"http"/)) as { http: string };
+    // The file trusts both authorities, so only the node's certificate can decide.
+    const [derived] = (await grp('node', 'ca', '--key-file', keyFile, '--json')).lines as [
+      { authorities: [{ certificate: string }] },
+    ];
+    const ca = await file('ca.pem', `${derived.authorities[0].certificate}\n${cert.toString()}`);
+    const opened = startGrp(['console', '--node', http, ...tokenFlags, '--tls-ca', ca, '--json']);
+    onTestFinished(() => void opened.child.kill('SIGKILL'));
+    const { url } = JSON.parse(await opened.line(/"url"/)) as { url: string };
+
+    const outcome =
+      source === 'elsewhere'
+        ? [url, await opened.ended]
+        : [
+            (await ask(url, '/')).status,
+            (await ask(url, '/v1/cluster/overview', { authorization: `Bearer ${token}` })).status,
+            (await ask(url, '/v1/cluster/overview')).status,
+          ];
+    expect(outcome).toEqual(
+      source === 'elsewhere' ? [`${http.replace('http:', 'https:')}/#token=${token}`, 0] : [200, 200, 401],
+    );
+  },
+);
 
 test.each([
   [['lab', 'open', 'nonsense'], 3, 'LAB_SCENARIO'],

@@ -58,10 +58,13 @@ test.each(['', 'a/b c', '?token=x&y#z%'])('the prefix "%s" survives in a link', 
   expect(parseRoute(takeToken(formatRoute(route)).hash)).toEqual(route);
 });
 
-test.each([' s3"cr\'et\n', '“s3"cr\'et”', 's3"cr\'et name=dashboard right=read # for the wall'])(
-  'the token is found in %j',
-  (text) => expect(tokenIn(text)).toBe('s3"cr\'et'),
-);
+test.each([
+  ' s3"cr\'et\n',
+  '"s3"cr\'et"',
+  `'s3"cr'et name=ci'`,
+  '“s3"cr\'et”',
+  's3"cr\'et name=dashboard right=read # for the wall',
+])('the token is found in %j', (text) => expect(tokenIn(text)).toBe('s3"cr\'et'));
 
 test('a text that a browser cannot send is not taken for a token', () => {
   expect(['s3cret', 's3cret…'].map(mayBeToken)).toEqual([true, false]);

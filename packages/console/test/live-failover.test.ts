@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { failoverUrl, otherConsoles, parseFailover } from '../src/live/failover.ts';
+import { consoleUrl, failoverUrl, otherConsoles, parseFailover } from '../src/live/failover.ts';
 import { parseRoute, takeToken } from '../src/route.ts';
 
 const failover = { from: 'n1 & <b>', since: 1_700_000_000_000 };
@@ -44,6 +44,11 @@ test.each(['http://10.0.0.2:7963', 'http://127.0.0.1.evil.example:7963', 'http:/
     expect(parseFailover(takeToken(new URL(address).hash).hash)).toEqual(failover);
   },
 );
+
+test('a link to a view of another console takes the token along', () => {
+  const { hash } = new URL(consoleUrl('http://127.0.0.1:7963', '#/keys?prefix=a', 'secret'));
+  expect(takeToken(hash)).toEqual({ hash: '#/keys?prefix=a', token: 'secret' });
+});
 
 test.each([
   '',

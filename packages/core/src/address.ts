@@ -85,3 +85,13 @@ export function isLoopback(host: string): boolean {
   if (mapped !== undefined) return loopback4.test(mapped) || loopback4InHex.test(mapped);
   return loopback4.test(text) || loopback6.test(text) || text === 'localhost';
 }
+
+/**
+ * Whether a token may go to a URL that a member has announced. A member can announce any port, so the URL may lead to
+ * some other server. The token is therefore sent only to this machine, or over HTTPS, where the server has to present a
+ * certificate.
+ */
+export function maySendToken(url: string): boolean {
+  const host = tryParseAddress(url.replace(/^http:\/\//, ''), 80)?.host;
+  return url.startsWith('https:') || (host !== undefined && isLoopback(host));
+}

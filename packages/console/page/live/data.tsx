@@ -15,7 +15,6 @@ import {
   type KeyEntry,
   type VersionEntry,
 } from '../../src/live/data.ts';
-import { otherConsoles } from '../../src/live/failover.ts';
 import { formatRoute, type DataView } from '../../src/route.ts';
 import { bytesText, whenText } from '../../src/words.ts';
 import { Columns, Panel } from '../panel.tsx';
@@ -62,13 +61,13 @@ export function DataPage({ view: { of, prefix }, store }: StoreProps & { readonl
   return (
     <Panel id="data" class="data" title={title} note="read-only" end={isServed && search}>
       {!isServed ? (
-        <Elsewhere role={role} servers={servers} />
+        <Elsewhere role={role} servers={servers} store={store} />
       ) : of === 'keys' ? (
         <Pager key={`${of} ${prefix}`} noun={noun} read={(page) => readKeys(store.ask, prefix, page)}>
           {(keys) => <Keys keys={keys} />}
         </Pager>
       ) : (
-        <Pager key={`${of} ${prefix}`} noun={noun} read={(page) => readFiles(store.ask, prefix, page)}>
+        <Pager key={`${of} ${prefix}`} noun={noun} isLive read={(page) => readFiles(store.ask, prefix, page)}>
           {(files, isLocal) => <Files files={files} isLocal={isLocal} store={store} />}
         </Pager>
       )}
@@ -80,12 +79,13 @@ export function DataPage({ view: { of, prefix }, store }: StoreProps & { readonl
 function Elsewhere({
   role,
   servers,
-}: {
+  store,
+}: StoreProps & {
   readonly role: string;
   readonly servers: readonly NodeSummary[];
 }): JSX.Element {
   if (servers.length === 0) return <p class="empty">No node is known to have the role {role}.</p>;
-  const consoles = otherConsoles(servers);
+  const { consoles } = store;
   return (
     <p class="tools">
       This node does not have the role {role}. Open the console of a node that has it:
@@ -94,7 +94,7 @@ function Elsewhere({
         return url === undefined ? (
           <span key={name}>{name}</span>
         ) : (
-          <a key={name} href={`${url}/${location.hash}`}>
+          <a key={name} href={store.viewAt(url)}>
             {name}
           </a>
         );
@@ -190,6 +190,7 @@ function Files({ files, isLocal, store }: FilesProps): JSX.Element {
       <Pager
         noun={`versions of ${escapeName(name)}`}
         isLocal={isLocal}
+        isLive
         read={(page) => readVersions(store.ask, name, page)}
       >
         {(versions) => (

@@ -22,7 +22,6 @@ import type { LiveStore } from './store.ts';
 import { TokenForm } from './token-form.tsx';
 import type { DataView } from '../../src/route.ts';
 import { ChartsPanel } from './charts-panel.tsx';
-import { otherConsoles } from '../../src/live/failover.ts';
 import { withoutPresent } from '../../src/live/last-state.ts';
 import { Verdict } from '../icons.tsx';
 import { stretchOf } from '../../src/live/timeline.ts';
@@ -128,7 +127,7 @@ const linksMax = 5;
 function CutOffNote({ store }: { readonly store: LiveStore }): JSX.Element | null {
   const since = store.cutOffSince.value;
   if (since === undefined) return null;
-  const others = otherConsoles(store.state.value?.nodes ?? []).slice(0, linksMax);
+  const others = store.consoles.slice(0, linksMax);
   return (
     <section class="cut-off" role="alert" data-cut-off>
       <Verdict kind="broken" />
@@ -139,6 +138,7 @@ function CutOffNote({ store }: { readonly store: LiveStore }): JSX.Element | nul
           </b>{' '}
           It is not known whether the cluster works.
         </p>
+        {store.relayNote.value !== '' && <p>{store.relayNote.value}</p>}
         {others.length > 0 && (
           <p>
             You can continue at another node:
@@ -162,7 +162,7 @@ function FailoverNote({ store }: { readonly store: LiveStore }): JSX.Element | n
   const isBack = store.state.value?.nodes.some(({ name, reach }) => name === failover.from && reach === 'ok') === true;
   const news = isBack
     ? `The connection to ${failover.from} was lost at ${since}, but that node responds again.`
-    : `${failover.from} has not responded since ${since}.`;
+    : `${failover.from} does not respond.`;
   return (
     <section class="cut-off arrival" role="status">
       <p>

@@ -6,12 +6,12 @@
 //
 // The page must not present an old overview as current, so the store tracks the state of its connection (see
 // `Connection`). If the node stays unreachable, the store fails over: it sends the browser to the console of another
-// node from the last overview.
+// node from the last overview. If the relay of `grp console` serves the page, the relay fails over instead.
 import { batch, signal, type Signal } from '@preact/signals';
 import type { ClusterOverview, StopCheckDocument } from '@grp/node/api';
 import { type Chart, type Distribution, Figures, type FiguresDocument } from '../../src/live/charts.ts';
 import { RequestError, type Ask } from '../../src/live/data.ts';
-import { failoverUrl, otherConsoles, parseFailover, type Failover } from '../../src/live/failover.ts';
+import { consoleUrl, failoverUrl, otherConsoles, parseFailover, type Failover } from '../../src/live/failover.ts';
 import { mayBeToken } from '../../src/live/token.ts';
 import { firstThere, isThere } from '../browser.ts';
 
@@ -93,11 +93,15 @@ export class LiveStore {
   readonly connection = signal<Connection>('connecting');
   /** When the page lost its connection to the node, in wall-clock ms. The next successful poll clears it. */
   readonly cutOffSince = signal<number | undefined>(undefined);
+  /** While `connection` is `lost`: the relay's report that it reaches no node, if it has sent one. */
+  readonly relayNote = signal('');
   /** Set if the page moved to this node because another node stopped responding. */
   readonly failover: Signal<Failover | undefined>;
   readonly hasToken: Signal<boolean>;
   /** While `connection` is `denied`: what has become of the token that was given last. */
   readonly tokenNote = signal('');
+  /** Whether the relay serves the page, because the browser cannot use the nodes' own consoles. */
+  #needsRelay = false;
   #figures = new Figures();
   /** When figures were last requested, not counting requests that failed. */
   #figuresAt = 0;
@@ -120,6 +124,16 @@ export class LiveStore {
   /** The name of the node that serves the page. */
   get self(): string | undefined {
     return this.state.value?.nodes.find(({ isSelf }) => isSelf)?.name;
+  }
+
+  /** The consoles of other nodes that the browser can open. */
+  get consoles(): ReturnType<typeof otherConsoles> {
+    return this.#needsRelay ? [] : otherConsoles(this.state.value?.nodes ?? []);
+  }
+
+  /** Returns the URL of the current view in the console at `url`. */
+  viewAt(url: string): string {
+    return consoleUrl(url, location.hash, this.#token);
   }
 
   /** Returns the URL for a failover to the console at `url`. It tells that console which node was lost, and when. */
@@ -251,6 +265,7 @@ export class LiveStore {
   async #get<Document>(path: string, signal?: AbortSignal): Promise<Document> {
     const [token, wasDenied] = [this.#token, this.connection.value === 'denied'];
     const response = await this.#fetch(path, signal && { signal });
+    this.#needsRelay ||= response.headers.has('grp-needs-relay');
     const result = response.ok ? ((await response.json()) as Document) : await errorIn(response);
     const isLate = token !== this.#token || (!wasDenied && this.connection.value === 'denied');
     if (isLate) throw new Refused('The token is no longer valid.');
@@ -294,9 +309,11 @@ export class LiveStore {
         this.state.value = state;
         this.connection.value = 'live';
         this.cutOffSince.value = undefined;
+        this.relayNote.value = '';
       });
       if (Date.now() - this.#figuresAt >= figuresIntervalMs) void this.#fetchFigures();
     } catch (cause) {
+      this.relayNote.value = cause instanceof RequestError && cause.code === 'CONSOLE_RELAY' ? cause.message : '';
       if (!(cause instanceof Refused)) await this.#handleLoss();
     } finally {
       clearInterval(probeTimer);
@@ -348,7 +365,7 @@ export class LiveStore {
     const isLivePageShown = !location.hash.startsWith('#/lab');
     const lostForMs = Date.now() - (this.cutOffSince.value ?? Date.now());
     if (!isLivePageShown || lostForMs < restartGraceMs || (await isThere(''))) return;
-    const otherUrl = await firstThere(otherConsoles(this.state.value?.nodes ?? []).map(({ url }) => url));
+    const otherUrl = await firstThere(this.consoles.map(({ url }) => url));
     if (otherUrl !== undefined) location.assign(this.addressAt(otherUrl));
   }
 }

@@ -1,6 +1,6 @@
 // When the node that serves the console stops responding, the page moves to the console of another node. This file
 // builds and parses the URL for that move, which tells the new page why it was opened.
-import { isLoopback, tryParseAddress } from '@grp/core/internal';
+import { maySendToken } from '@grp/core/internal';
 import type { NodeSummary } from '@grp/node/api';
 
 /** Why the page has moved to this console. */
@@ -25,20 +25,18 @@ export function otherConsoles(
   );
 }
 
-/** Returns the URL that opens the console at `url`. It includes the access token only if `maySendToken` allows it. */
-export function failoverUrl(url: string, { from, since }: Failover, token: string | undefined): string {
-  const query = new URLSearchParams({ from, since: String(since) });
+/**
+ * Returns the URL that opens a view, such as `#/keys`, in the console at `url`. It includes the access token only if
+ * `maySendToken` allows it.
+ */
+export function consoleUrl(url: string, hash: string, token: string | undefined): string {
   const tokenPart = token !== undefined && maySendToken(url) ? `token=${encodeURIComponent(token)}&` : '';
-  return `${url}/#${tokenPart}/?${query.toString()}`;
+  return `${url}/#${tokenPart}${hash.slice(1)}`;
 }
 
-/**
- * A member can announce any port for its console, so the URL may lead to some other server. The token is therefore
- * passed on only to this machine, or over HTTPS, where the server has to present a certificate.
- */
-function maySendToken(url: string): boolean {
-  const host = tryParseAddress(url.replace(/^http:\/\//, ''), 80)?.host;
-  return url.startsWith('https:') || (host !== undefined && isLoopback(host));
+/** Returns the URL that moves the page to the console at `url`. */
+export function failoverUrl(url: string, { from, since }: Failover, token: string | undefined): string {
+  return consoleUrl(url, `#/?${new URLSearchParams({ from, since: String(since) })}`, token);
 }
 
 /** Parses the fragment that `failoverUrl` wrote. Returns undefined if the page was not opened by a failover. */

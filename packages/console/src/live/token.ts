@@ -2,12 +2,13 @@
 
 /**
  * Returns the token in a text. The text may be a whole line of a token file, such as `TOKEN name=ci right=read`, and may
- * be surrounded by the typographic quotes that chat programs add. A token has neither spaces nor such quotes.
+ * be surrounded by quotes. A token has neither spaces nor typographic quotes, but it may contain straight ones.
  */
 export function tokenIn(text: string): string {
   const [first = ''] = text
     .replaceAll(/[“”„‘’‚«»‹›]/g, ' ')
     .trim()
+    .replace(/^(["'])(.*)\1$/s, '$2')
     .split(/\s+/);
   return first;
 }

@@ -39,7 +39,7 @@ export const longFiles: readonly string[] = [
   // Every fault button and shared link of the lab, in every lesson
   'packages/console/test/lab-every-{button,link}.test.ts',
   // Pages in a browser
-  'packages/console/test/{course,outages}.e2e.test.ts',
+  'packages/console/test/{course,outages,relay}.e2e.test.ts',
   'scripts/test/site.e2e.test.ts',
   // The whole site, with the API reference
   'scripts/test/site-api.e2e.test.ts',

@@ -1,9 +1,11 @@
 // The command `grp console`, which opens the console, the web page that shows a running cluster.
 //
 // Normally a node serves the page, and the command only prints and opens its URL. The command runs a local proxy
-// (relay.ts) until Ctrl-C if it uses the cluster key, if the user names several nodes, or if the node does not serve
-// the page's files.
+// (relay.ts) until Ctrl-C if it uses the cluster key, if the node's certificate comes from that key, if the user names
+// several nodes, or if the node does not serve the page's files.
 import { clusterApi, type ClusterOverview, type nodeApi } from '@grp/node/api';
+import type { Way } from '../../client/access.ts';
+import { parsePlace } from '../../client/failure.ts';
 import type { NodeClient, ResponseOf } from '../../client/http-client.ts';
 import { nodeStatus } from '../../client/node-status.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
@@ -31,10 +33,19 @@ async function servesPage(client: NodeClient): Promise<boolean> {
   throw cliError('CONSOLE_NOT_SERVED', { context: { url: client.url } });
 }
 
-/** Whether the client's token lacks the right to change anything. With the right `metrics`, the request is refused. */
-async function isReadOnly(client: NodeClient): Promise<boolean> {
-  const overview = await client.get<ClusterOverview>(clusterApi.overview.path).catch(() => ({ isReadOnly: true }));
-  return overview.isReadOnly === true;
+/**
+ * Whether a browser would reject the node's certificate, because it comes from the cluster key and this machine trusts
+ * it only through `--tls-ca`.
+ */
+async function isDistrusted(way: Way | undefined): Promise<boolean> {
+  if (way?.tls?.ca === undefined) return false;
+  const { hasDerivedCertificate } = await import('@grp/certificates/internal');
+  return hasDerivedCertificate({ ...parsePlace(way.url), ...way.tls });
+}
+
+/** Whether the token lacks the right to change anything. With only the right `metrics`, it gets no overview. */
+function isReadOnly(overview: ClusterOverview | undefined): boolean {
+  return overview === undefined || overview.isReadOnly === true;
 }
 
 /** Returns the URL of the page. The token goes into the fragment, which a browser does not send to the server. */
@@ -46,7 +57,7 @@ function pageUrl(server: string, token: string | undefined): string {
 export const Console = command(GrpCommand, {
   summary: 'Open the web page of a running cluster',
   description: `The page shows the whole cluster, as the node in --node sees it.
-Normally the node serves the page. If the cluster has a key, --node lists several nodes, or the node is embedded in your own program, this command serves the page until you press Ctrl-C. When a node stops responding, the command switches to the next one.
+Normally the node serves the page. If the command uses the cluster key, the node's certificate comes from that key, --node lists several nodes, or the node is embedded in your own program, this command serves the page until you press Ctrl-C. When a node stops responding, the command switches to another node of the cluster.
 On a node's host, the command needs no flags. Elsewhere, pass --key-file or --token-file. Keep the printed URL to yourself, because it gives the same rights.`,
   examples: {
     'The local cluster, or the node at the default port': 'grp console',
@@ -68,16 +79,17 @@ On a node's host, the command needs no flags. Elsewhere, pass --key-file or --to
     const access = this.access(flags);
     const way = access.wayTo(client.url);
     const pass = way?.isKeyHolder === true ? createPass() : undefined;
-    const files = isServed && pass === undefined ? undefined : pageOf(folder);
+    const files = !isServed || pass !== undefined || (await isDistrusted(way)) ? pageOf(folder) : undefined;
+    const token = pass ?? (await openTokenFile(flags['token-file']))?.token;
     const urls = clients.map(({ url }) => url);
     const onMoved = (from: string, to: string): void =>
       this.say(`${from} does not respond: ${to} tells of the cluster now.`);
     const isRelayed = urls.length > 1 || files !== undefined;
-    const relay = isRelayed ? await openRelay({ urls, access, pass, page: files, onMoved }) : undefined;
+    const overview = await client.get<ClusterOverview>(clusterApi.overview.path).catch(() => undefined);
+    const relay = isRelayed ? await openRelay({ urls, overview, access, pass, page: files, onMoved }) : undefined;
 
-    const token = pass ?? (await openTokenFile(flags['token-file']))?.token;
     const page = pageUrl(relay?.url ?? way?.url ?? client.url, token);
-    const readOnly = token === undefined || (pass === undefined && (await isReadOnly(client)));
+    const readOnly = token === undefined || (pass === undefined && isReadOnly(overview));
     const result = document('grp.console.open/1', { url: page, node: status.name, readOnly });
     const interruption = this.armSignals();
     if (!flags['no-open'] && !this.jsonEnabled()) openBrowser(page);

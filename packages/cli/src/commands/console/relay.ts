@@ -1,28 +1,37 @@
 // The relay is a reverse proxy on the loopback address, which `grp console` puts between the browser and the nodes. It
-// fails over among the nodes that the user has named, so the console keeps working when one of them dies. It can also
-// serve the page's files, for nodes that serve only the API.
+// fails over among the nodes that the user has named and those that the latest overview of the cluster lists, so the
+// console keeps working when a node dies. It can also serve the page's files.
 //
 // The relay forwards the browser's headers, so the node checks the token that the page sends. But a browser cannot prove
 // that it has the cluster key, so the relay does that for it. Other users of this machine can reach the relay too, so
 // it uses the key only for requests with its "pass", a random token that the command has put into the page's URL.
 import { hash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import { defined, tryParseAddress } from '@grp/core/internal';
+import { buffer } from 'node:stream/consumers';
+import { defined, maySendToken, parseRecord, tryParseAddress } from '@grp/core/internal';
 import { httpModule, readWhole } from '@grp/host/api';
+import { clusterApi, type ClusterOverview } from '@grp/node/api';
 import type { Access, Way } from '../../client/access.ts';
 import { firstResponse } from '../../client/group-client.ts';
 import { serveHere, type LocalServer } from './local-server.ts';
 
+type Overview = Partial<Pick<ClusterOverview, 'nodes'>>;
+
 interface RelayOptions {
   /** URLs of the nodes that the user named. */
   readonly urls: readonly string[];
+  /** An overview of the cluster, which names further nodes until the page has fetched a newer one. */
+  readonly overview?: Overview | undefined;
   readonly access: Access;
   /**
    * If given, the relay adds the command's credentials to requests with this bearer token, and refuses all others.
    * Requires `page`, because a browser loads the page's files without a token.
    */
   readonly pass?: string | undefined;
-  /** Serves the page's files. Without it, requests for these files are forwarded like all others. */
+  /**
+   * Serves the page's files. The header `grp-needs-relay` then tells the page not to send the browser to a node.
+   * Without this option, requests for these files are forwarded like all others.
+   */
   readonly page?: RequestListener | undefined;
   /** Called with the URLs of both nodes when the relay fails over from one node to another. */
   readonly onMoved: (from: string, to: string) => void;
@@ -33,16 +42,20 @@ interface RelayOptions {
  * node may itself spend waiting for the other nodes.
  */
 const responseTimeoutMs = 3_000;
+/** How long to wait for the response to a change, once no other node may be tried. The page waits as long. */
+const changeTimeoutMs = 15_000;
 const bodyBytesMax = 1_048_576;
 /** The paths of the page's own files. */
 const pagePaths = /^\/(?:$|[?]|assets\/)/;
 
 /**
  * Starts the relay. Each request goes to the node that responded most recently. If that node does not respond, the
- * others are tried in turn.
+ * others are tried in turn, unless the request is a change that may have arrived.
  */
-export async function openRelay({ urls, access, pass, page, onMoved }: RelayOptions): Promise<LocalServer> {
+export async function openRelay({ urls, overview, access, pass, page, onMoved }: RelayOptions): Promise<LocalServer> {
   let [current = ''] = urls;
+  let learnt = reachableIn(overview);
+  const knownUrls = (): readonly string[] => [...new Set([current, ...urls, ...learnt])];
 
   function authorizationOf(way: Way, request: IncomingMessage): string | undefined {
     if (pass !== undefined) return way.tokenFile && `Bearer ${way.tokenFile.token}`;
@@ -53,15 +66,21 @@ export async function openRelay({ urls, access, pass, page, onMoved }: RelayOpti
     return authorization;
   }
 
-  async function forwardToAny(request: IncomingMessage, body: Buffer): Promise<IncomingMessage> {
-    const at = urls.indexOf(current);
-    const nodes = [...urls.slice(at), ...urls.slice(0, at)].map((url) => ({ url }));
-    return firstResponse(nodes, async ({ url }) => {
-      const response = await access.send(url, (way) => forward(way, request, body, authorizationOf(way, request)));
+  /** Resolves with a node's response, or else with the text that tells the user why there is none. */
+  async function forwardToAny(request: IncomingMessage, body: Buffer): Promise<IncomingMessage | string> {
+    let mayBeDone = false;
+    const onChangeSent = isRead(request) ? undefined : (): void => void (mayBeDone = true);
+    const ask = async ({ url }: { readonly url: string }): Promise<IncomingMessage> => {
+      const response = await access.send(url, (way) =>
+        forward(way, request, { body, authorization: authorizationOf(way, request), onChangeSent }),
+      );
       if (current !== url) onMoved(current, url);
       current = url;
       return response;
-    });
+    };
+    const tried = knownUrls();
+    const nodes = tried.map((url) => ({ url }));
+    return firstResponse(nodes, ask, () => !mayBeDone).catch(() => (mayBeDone ? doubtText : silenceText(tried)));
   }
 
   async function relay(request: IncomingMessage, reply: ServerResponse): Promise<void> {
@@ -75,10 +94,15 @@ export async function openRelay({ urls, access, pass, page, onMoved }: RelayOpti
       return refuse(reply, 401, 'Open the URL that "grp console" prints.');
     }
 
-    const response = await forwardToAny(request, body).catch(() => undefined);
-    if (response === undefined) return refuse(reply, 502, `None of the nodes responds: ${urls.join(', ')}.`);
+    const response = await forwardToAny(request, body);
+    if (typeof response === 'string') return refuse(reply, 502, response);
 
-    reply.writeHead(response.statusCode ?? 502, response.headers);
+    reply.writeHead(response.statusCode ?? 502, { ...response.headers, ...(page && { 'grp-needs-relay': 'true' }) });
+    if (request.url === clusterApi.overview.path && response.statusCode === 200) {
+      const document = await buffer(response);
+      learnt = reachableIn(parseRecord(document.toString()));
+      return void reply.end(document);
+    }
     response.pipe(reply);
     // If the node dies during an event stream, close the stream to the browser too. The page then reconnects, and the
     // relay picks another node.
@@ -86,9 +110,29 @@ export async function openRelay({ urls, access, pass, page, onMoved }: RelayOpti
     reply.on('close', () => response.destroy());
   }
 
-  // `relay` rejects if the browser aborts a request in the middle of its body.
+  // `relay` rejects if the browser aborts a request in the middle of its body, or a node dies during an overview.
   const server = await serveHere((request, reply) => void relay(request, reply).catch(() => reply.destroy()));
   return server;
+}
+
+/** Returns the URLs of the other nodes that have responded to the author of an overview, and may be given a token. */
+function reachableIn({ nodes = [] }: Overview = {}): readonly string[] {
+  return nodes.flatMap(({ isSelf, reach, http }) =>
+    !isSelf && reach === 'ok' && http && maySendToken(http) ? http : [],
+  );
+}
+
+/** Whether a request changes nothing, so that it may go to several nodes. The page reads keys with a POST. */
+function isRead({ method, url }: IncomingMessage): boolean {
+  return method === 'GET' || method === 'HEAD' || url === '/v1/kv/range';
+}
+
+const doubtText = 'The node has not responded, so the change may or may not be stored.';
+
+function silenceText(urls: readonly string[]): string {
+  return urls.length > 1
+    ? `None of the nodes responds: ${urls.join(', ')}.`
+    : `${urls.join()} does not respond, and "grp console" knows no other node that it can use. Name several with --node.`;
 }
 
 /**
@@ -111,26 +155,42 @@ function hasPass({ headers: { authorization = '' } }: IncomingMessage, pass: str
   return timingSafeEqual(hash('sha256', authorization, 'buffer'), hash('sha256', `Bearer ${pass}`, 'buffer'));
 }
 
+interface Forwarding {
+  readonly body: Buffer;
+  readonly authorization: string | undefined;
+  /** Given for a change, and called once the connection is open, because the node may execute it from then on. */
+  readonly onChangeSent: (() => void) | undefined;
+}
+
 /** Sends a request to one node. Rejects if the request fails or times out, so that the caller can try another node. */
 function forward(
   { url, tls }: Way,
   request: IncomingMessage,
-  body: Buffer,
-  authorization: string | undefined,
+  { body, authorization, onChangeSent }: Forwarding,
 ): Promise<IncomingMessage> {
   const target = new URL(request.url ?? '/', url);
   // A path such as `//example.org/` resolves to a different host, which must not receive the request.
   if (target.origin !== new URL(url).origin) return Promise.reject(new Error('the path names another host'));
 
   const { host: _host, connection: _connection, authorization: _authorization, origin, ...kept } = request.headers;
-  const headers = { ...kept, host: target.host, ...defined({ origin: origin && target.origin, authorization }) };
+  // The relay reads the overview itself, so responses must not be compressed.
+  const own = { host: target.host, 'accept-encoding': 'identity' };
+  const headers = { ...kept, ...own, ...defined({ origin: origin && target.origin, authorization }) };
   const options = { method: request.method, headers, agent: false, ...tls };
   return new Promise((resolve, reject) => {
     const sent = httpModule(target.href).request(target, options, (response) => {
       clearTimeout(timer);
       resolve(response);
     });
-    const timer = setTimeout(() => sent.destroy(), responseTimeoutMs);
+    let timer = setTimeout(() => sent.destroy(), responseTimeoutMs);
+    sent.once('socket', (socket) =>
+      socket.once(target.protocol === 'https:' ? 'secureConnect' : 'connect', () => {
+        if (onChangeSent === undefined) return;
+        onChangeSent();
+        clearTimeout(timer);
+        timer = setTimeout(() => sent.destroy(), changeTimeoutMs);
+      }),
+    );
     sent.on('error', (cause) => {
       clearTimeout(timer);
       reject(cause);
