@@ -123,17 +123,14 @@ test.each(['the cluster key', 'elsewhere'])(
     onTestFinished(() => void opened.child.kill('SIGKILL'));
     const { url } = JSON.parse(await opened.line(/"url"/)) as { url: string };
 
-    const outcome =
-      source === 'elsewhere'
-        ? [url, await opened.ended]
-        : [
-            (await ask(url, '/')).status,
-            (await ask(url, '/v1/cluster/overview', { authorization: `Bearer ${token}` })).status,
-            (await ask(url, '/v1/cluster/overview')).status,
-          ];
-    expect(outcome).toEqual(
-      source === 'elsewhere' ? [`${http.replace('http:', 'https:')}/#token=${token}`, 0] : [200, 200, 401],
-    );
+    const isRelayed = source === 'the cluster key';
+    expect(url === `${http.replace('http:', 'https:')}/#token=${token}`).toBe(!isRelayed);
+    const statuses = async (): Promise<readonly number[]> => {
+      const overview = '/v1/cluster/overview';
+      const responses = [ask(url, '/'), ask(url, overview, { authorization: `Bearer ${token}` }), ask(url, overview)];
+      return (await Promise.all(responses)).map(({ status }) => status);
+    };
+    expect(await (isRelayed ? statuses() : opened.ended)).toEqual(isRelayed ? [200, 200, 401] : 0);
   },
 );
 
