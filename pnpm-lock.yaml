@@ -359,12 +359,24 @@ importers:
       '@grp/console':
         specifier: workspace:*
         version: link:../console
+      '@grp/gms':
+        specifier: workspace:^
+        version: link:../gms
+      '@grp/ordering':
+        specifier: workspace:^
+        version: link:../ordering
+      '@grp/raft':
+        specifier: workspace:^
+        version: link:../raft
       '@grp/s3':
         specifier: workspace:^
         version: link:../s3
       '@grp/sim':
         specifier: workspace:^
         version: link:../sim
+      '@grp/swim':
+        specifier: workspace:^
+        version: link:../swim
       '@types/cross-spawn':
         specifier: 'catalog:'
         version: 6.0.6

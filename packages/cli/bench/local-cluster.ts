@@ -15,18 +15,21 @@ interface ClusterPlan {
   readonly role: string;
   readonly size: number;
   readonly keyFile?: string | undefined;
+  /** Further flags for the nodes. */
+  readonly flags?: readonly string[];
 }
 
 export type LocalCluster = Awaited<ReturnType<typeof startCluster>>;
 
 /** Runs `grp cluster up` in a new directory below `parent`. Disposing of the result kills the nodes and deletes it. */
-export async function startCluster(command: string, parent: string, { role, size, keyFile }: ClusterPlan) {
+export async function startCluster(command: string, parent: string, plan: ClusterPlan) {
+  const { role, size, keyFile, flags = [] } = plan;
   const dir = mkdtempSync(join(parent, 'cluster-'));
   const grp = (...args: readonly string[]) => promisify(execFile)(process.execPath, [command, ...args, '--dir', dir]);
   const kill = (): void => killClusterNow(dir);
   process.prependListener('exit', kill);
   const keyFlags = keyFile === undefined ? [] : ['--key-file', keyFile];
-  await grp('cluster', 'up', '-n', String(size), '--role', role, ...keyFlags, '--base-port', '0', '--detach');
+  await grp('cluster', 'up', '-n', String(size), '--role', role, ...keyFlags, ...flags, '--base-port', '0', '--detach');
 
   const nodes = (await readState(dir))?.nodes ?? [];
   return {

@@ -40,6 +40,8 @@ export const sections: readonly Section[] = [
   { name: 'node-start', of: 'cli' },
   { name: 'growth', of: 'cli', isLong: true },
   { name: 'open-node', of: 'node', isLong: true },
+  { name: 'connect-node', of: 'node', isLong: true },
+  { name: 'sweep', of: 'cli', isLong: true },
   { name: 'chat-pages', of: 'node', isLong: true },
   { name: 'million', of: 'kv-server', isLong: true },
   { name: 'thread', of: 'kv-server', isLong: true },

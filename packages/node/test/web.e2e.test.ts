@@ -231,14 +231,22 @@ function fileOf(name: string, person: Asking) {
   const path = `/v1/dfs/files/${name}`;
   const versionOf = async (response: Promise<Response>) =>
     ((await (await response).json()) as { version: number }).version;
-  const post = async (route: string, version: number) =>
-    (await ask(route, { ...person, body: { name, version } })).status;
+  const post = async (route: string, version: number, more = {}) =>
+    (await ask(route, { ...person, body: { name, version, ...more } })).status;
+  let undo = '';
   return {
     put: (text: string) => versionOf(ask(`${path}?replicas=1`, { ...person, method: 'PUT', body: { text } })),
-    remove: () => versionOf(ask(path, { ...person, method: 'DELETE' })),
+    async remove() {
+      const deletion = (await (await ask(path, { ...person, method: 'DELETE' })).json()) as {
+        version: number;
+        undo: string;
+      };
+      ({ undo } = deletion);
+      return deletion.version;
+    },
     get: async (version: number) => (await ask(`${path}?version=${version}`, person)).status,
     restore: (version: number) => post('/v1/dfs/restore-version', version),
-    undelete: (version: number) => post('/api/files/undelete', version),
+    undelete: (version: number) => post('/api/files/undelete', version, { undo }),
     erase: (version: number) => post('/api/files/erase', version),
     async versions(query = '') {
       const response = await ask(`/v1/dfs/versions?name=${name}${query}`, person);
@@ -255,6 +263,7 @@ test.each(['.rooms/offers/a.txt', 'team.txt'])(
     const file = fileOf(name, ann);
     const [first, second, mistake] = [await file.put('first'), await file.put('second'), await file.remove()];
     expect([await file.get(second), await file.versions()]).toEqual([404, []]);
+    expect(await fileOf(name, ann).undelete(mistake)).toBe(404); // it lacks the code from the deletion
     expect(await file.undelete(mistake)).toBe(200);
     expect([await file.get(first), await file.versions()]).toEqual([200, [second, first]]);
     expect(await file.undelete(second)).toBe(404);
@@ -302,7 +311,7 @@ test('a recovery closes the files of a missing room, also to whoever takes its n
       ask(`/v1/dfs/files/${name}?version=${version}`, emil),
       ask(`/v1/dfs/versions?name=${name}`, emil),
       ask('/v1/dfs/restore-version', { ...emil, body: { name, version } }),
-      ask('/api/files/undelete', { ...emil, body: { name: deleted, version: deletion } }),
+      ask('/api/files/undelete', { ...emil, body: { name: deleted, version: deletion, undo: '' } }),
     ]);
     expect(responses.map(({ status }) => status)).toEqual(responses.map(() => 403));
     expect(await list()).not.toContain('pay');

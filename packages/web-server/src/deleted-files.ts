@@ -4,8 +4,10 @@
 // To delete a file, the store adds a "marker", which is a version without content. It keeps the earlier versions, also
 // if the name is used again. For users, all versions up to the newest marker are gone: they cannot be listed,
 // downloaded or restored. Two routes erase a single version from the store:
-// - `undeletePath` erases the marker, which brings the file back as it was, with its versions.
+// - `undeletePath` erases the marker, which brings the file back as it was, with its versions. It needs the code `undo`
+//   from the response to the deletion, so that nobody else can bring back what a user has deleted.
 // - `erasePath` erases an attachment that its author has removed from a draft.
+import { createHmac, randomBytes } from 'node:crypto';
 import { dfsError, fileIn, type DfsClient } from '@grp/dfs-server/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { withBody, type BodyOf } from './fields.ts';
@@ -26,6 +28,7 @@ const fields = {
   // To the store, version 0 would mean all versions.
   version: { type: 'integer', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
 } as const;
+const undeleteFields = { ...fields, undo: { type: 'string', maxLength: 64 } } as const;
 
 /** Returns the versions of a file, newest first, or an empty list if the file does not exist. */
 export function fetchVersions(store: Store, name: string, limit: number): Promise<Versions> {
@@ -79,11 +82,21 @@ export function erasingRoutes(
   store: Store,
   uploaderOf: (request: FastifyRequest) => string | undefined,
 ): void {
-  scope.post<{ Body: BodyOf<typeof fields> }>(undeletePath, withBody(fields), async ({ body: { name, version } }) => {
+  const secret = randomBytes(32);
+  const undoOf = (name: string, version: number | undefined): string =>
+    createHmac('sha256', secret).update(`${version} ${name}`).digest('base64url');
+  scope.addHook('preSerialization', async (request, reply, payload: { readonly version?: number }) =>
+    request.method === 'DELETE' && reply.statusCode === 200
+      ? { ...payload, undo: undoOf(fileIn(request), payload.version) }
+      : payload,
+  );
+
+  scope.post<{ Body: BodyOf<typeof undeleteFields> }>(undeletePath, withBody(undeleteFields), async ({ body }) => {
+    const { name, version, undo } = body;
+    if (undo !== undoOf(name, version)) throw notFound(name, version);
     const [marker, before] = (await fetchVersions(store, name, versionsMax)).filter((one) => one.version <= version);
     // A file that keeps only one version has lost its content to the marker.
-    const canUndo = marker?.version === version && marker.blob === undefined && before?.blob !== undefined;
-    if (!canUndo) throw notFound(name, version);
+    if (marker?.version !== version || before?.blob === undefined) throw notFound(name, version);
     // Without the condition, this would uncover the deleted versions below a new file of the same name.
     await store.remove(name, { erase: version, ifVersion: version, timeoutMs });
     return {};

@@ -88,7 +88,8 @@ function Elsewhere({
   const { consoles } = store;
   return (
     <p class="tools">
-      This node does not have the role {role}. Open the console of a node that has it:
+      This node does not have the role {role}. Open the console of a node that has it
+      {consoles.length === 0 ? ', with grp console --node:' : ':'}
       {servers.map(({ name }) => {
         const url = consoles.find((one) => one.name === name)?.url;
         return url === undefined ? (

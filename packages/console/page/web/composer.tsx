@@ -110,6 +110,8 @@ export function Composer(props: ComposerProps): JSX.Element {
 /** Lists the draft's attachments. Removing one also erases its file, if that was uploaded for this draft. */
 function Attached({ chat, files, room }: ComposerProps): JSX.Element {
   const draft = splitDraft(chat.outbox.draft(room));
+  // Until the session and the messages are known, Remove would leave the file in the room, or erase one that was sent.
+  const canErase = files !== undefined && chat.timeline.isLoaded.value;
   // `parseFile` takes a folder only to strip it from `name`, which is not used here, so the folder is left empty.
   const drop = (line: string): void => {
     // A move can leave a copy of the draft on two nodes, and the user may have sent the other copy.
@@ -128,7 +130,7 @@ function Attached({ chat, files, room }: ComposerProps): JSX.Element {
               bytes={bytes}
               picture={size && <img src={fileUrl(path, version)} alt="" />}
             />
-            <button type="button" class="quiet" onClick={() => drop(line)}>
+            <button type="button" class="quiet" disabled={!canErase} onClick={() => drop(line)}>
               Remove
             </button>
           </li>

@@ -36,6 +36,12 @@ export interface FileVersion {
   readonly author?: string;
 }
 
+/** The version of a deletion, and the code with which it can be undone. */
+interface Deletion {
+  readonly version: number;
+  readonly undo: string;
+}
+
 /** An upload in progress. */
 export interface Upload {
   readonly id: string;
@@ -172,15 +178,14 @@ export class FileStore {
   /** Deletes a file, provided that it still has the listed version. The notice offers to undo that. */
   remove({ name, version }: StoredFile): Promise<void> {
     return this.#change(name, 'deleted', async () => {
-      const marker = await this.#ask<FileVersion>(`${fileUrl(name)}?if-version=${version}`, { method: 'DELETE' });
-      return () => this.#undelete(name, marker.version);
+      const marker = await this.#ask<Deletion>(`${fileUrl(name)}?if-version=${version}`, { method: 'DELETE' });
+      return () => this.#undelete(name, marker);
     });
   }
 
-  /** Undoes the deletion that has this version number. */
-  #undelete(name: string, version: number): Promise<void> {
+  #undelete(name: string, { version, undo }: Deletion): Promise<void> {
     return this.#change(name, 'restored', async () => {
-      await this.#ask('/api/files/undelete', { method: 'POST', body: { name, version } });
+      await this.#ask('/api/files/undelete', { method: 'POST', body: { name, version, undo } });
       return undefined;
     });
   }
