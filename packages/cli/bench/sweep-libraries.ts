@@ -61,12 +61,12 @@ async function changeTags(keyFile: string, count: number): Promise<void> {
   for (let number = 0; number < count; number++) second.setTags({ load: String(number) });
 }
 
-async function joinGroups(count: number): Promise<void> {
-  await using tracker = await openTracker({ bind });
-  await using client = await openTrackerClient({ tracker: tracker.address, nick: 'ann', address: '127.0.0.1:7100' });
+async function joinGroup(count: number): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const tracker = stack.use(await openTracker({ bind }));
   for (let number = 0; number < count; number++) {
-    await client.join(`group-${number}`, { create: true });
-    await client.request('leave', { group: `group-${number}` });
+    const member = { nick: `member${number}`, address: `127.0.0.1:${7_100 + number}` };
+    await stack.use(await openTrackerClient({ tracker: tracker.address, ...member })).join('tea', { create: true });
   }
 }
 
@@ -79,7 +79,7 @@ export function libraryTopics(folder: string, keyFile: string): readonly Topic[]
   ];
   const changes = (count: number) => [
     { name: 'openSwim setTags', run: () => changeTags(keyFile, count) },
-    { name: 'openTrackerClient join and leave', run: () => joinGroups(count) },
+    { name: 'openTrackerClient join', run: () => joinGroup(count) },
   ];
   return [
     { things: 'messages of a package', smallCount: 100, worksFor: messages },

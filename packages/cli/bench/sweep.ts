@@ -1,4 +1,4 @@
-// Times everything once that has no benchmark of its own: `npm run bench -- sweep [--only WORD] [--command FILE] [--json]`.
+// Times everything once that has no benchmark of its own: `npm run bench -- sweep [--only WORDS] [--command FILE] [--json]`.
 //
 // Each command that handles a number of things, each page's main request and each package's main calls run on a small input,
 // and on one a hundred times larger. A row has the CPU time of all processes, so it needs no idle machine. Beside it is its
@@ -77,7 +77,7 @@ await report({ name: 'sweep', isJson: values.json, dir: tmpdir(), plan: { factor
 
   const table: Figure[] = [];
   for (const topic of [...topics, ...libraryTopics(folder, keyFile)]) {
-    if (topic.things.includes(values.only)) table.push(...(await sweep(topic, cluster.pids, startMs)));
+    if (values.only.split(',').some((word) => topic.things.includes(word))) table.push(...(await sweep(topic, cluster.pids, startMs)));
   }
   return { promises: [], table };
 });

@@ -67,12 +67,14 @@ test('three nodes share a group and a state machine, and one that returns catche
   expect(await client.propose(1)).toBe(6);
 }, 90_000);
 
-test("the API shows a program's group, but neither sends to it nor keeps its messages", async () => {
+test("the API shows a program's group and its messages, but neither sends to it nor keeps them", async () => {
   const { node, group, lines } = await openApp({});
   const events: string[] = [];
   node.host.on('published', ({ event }) => events.push(event.type));
   const api = `http://127.0.0.1:${node.host.status().ports['http']}/v1/gms`;
+  const live = (await fetch(api.replace('gms', 'events?kinds=message'))).body?.pipeThrough(new TextDecoderStream());
   await group.multicast('secret');
+  for await (const text of live ?? []) if (text.includes('secret')) break;
   const headers = { 'content-type': 'application/json' };
   const sent = await fetch(`${api}/mcast`, { method: 'POST', headers, body: '{"payload":"hello"}' });
   expect(await sent.json()).toMatchObject({ error: { code: 'GMS_GROUP_OF_PROGRAM' } });

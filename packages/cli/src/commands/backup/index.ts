@@ -159,6 +159,8 @@ function restoredLines(backup: Backup, parts: readonly SavedPart[], { files, set
   ];
 }
 
+const ofProgramText = 'If your program runs these nodes, start it instead, with these values as name and dataDir.';
+
 /** Returns the instructions for starting the new cluster after `grp restore`. */
 function stepsText(
   backup: Backup,
@@ -194,7 +196,8 @@ function stepsText(
           ],
         ]),
   ];
-  return ['Next:', ...steps.map(([what, line], index) => `${index + 1}. ${what}:\n   ${line}`)].join('\n');
+  const lines = steps.map(([what, line], index) => `${index + 1}. ${what}:\n   ${line}`);
+  return ['Next:', ...lines, ...(roles.every(isBuiltInRole) ? [] : [ofProgramText])].join('\n');
 }
 
 export const Restore = command(GrpCommand, {

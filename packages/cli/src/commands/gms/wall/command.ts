@@ -70,7 +70,7 @@ type Level = keyof typeof weaknesses;
 export const GmsWorkers = command(GrpCommand, {
   summary: 'Show in colours whether all members deliver the same messages',
   description: `Each member is shown as a "worker", whose colour changes with every message that it delivers. Workers that have delivered the same messages in the same order have the same colour.
-The command shows the local cluster, or else the whole multicast group of the node in --node. A worker is "gone" if its process has ended, and "unknown" if its state cannot be seen from here.
+The command shows the local cluster, or else the whole multicast group of the node in --node. A worker is "gone" if its process has ended, and "unknown" if its state cannot be seen from here. If the group belongs to a program, the command only watches it.
 
 With --level, the command starts its own workers, which run one of four textbook protocols. In gms1, a leader orders the messages. gms2 also replaces a leader that crashes, gms3 also resends that leader's last message, and gms4 also resends lost messages.
 
