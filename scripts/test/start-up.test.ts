@@ -45,7 +45,9 @@ test('a program with a node loads no protocol but the client of connectNode, whi
   const ofClient = await loadedBy('client/src/index.ts');
   const loaded = await loadedBy('node/src/index.ts');
   expect(loaded.filter((path) => protocols.test(path) && !ofClient.includes(path))).toEqual([]);
-  expect(ofClient.filter((path) => /^(?:kv\/src\/kv-machine|dfs\/src\/meta\/|storage\/|host\/)/.test(path))).toEqual([]);
+  expect(ofClient.filter((path) => /^(?:kv\/src\/kv-machine|dfs\/src\/meta\/|storage\/|host\/)/.test(path))).toEqual(
+    [],
+  );
 });
 
 test('a command does not load a host', async () => {
