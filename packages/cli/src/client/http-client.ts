@@ -1,11 +1,15 @@
 // `NodeClient`, the client for the HTTP API of one node. Most commands use it, and it is exported for programs.
 //
-// It sends JSON requests, uploads and downloads streams, and subscribes to server-sent events. Each request opens its
-// own connection. If that connection fails, failure.ts finds out why, so that the error can say what to do.
+// It sends JSON requests, uploads and downloads streams, and subscribes to server-sent events. If a connection fails,
+// failure.ts finds out why, so that the error can say what to do.
 //
-// The client does not fail over, and it repeats a request only to try other credentials (access.ts). For a request that
-// any of several nodes can handle, see group-client.ts.
-import type { IncomingMessage, ClientRequest } from 'node:http';
+// Requests share their connections, because a TLS handshake costs more than a small request. But a node may close an
+// idle connection just as a request is written to it, and the client cannot tell whether that request was executed. So
+// only requests that are safe to repeat (`isRepeatable`) share connections, and any other opens its own.
+//
+// The client does not fail over. It repeats a request only in that case, or to try other credentials (access.ts). For a
+// request that any of several nodes can handle, see group-client.ts.
+import type { Agent, IncomingMessage, ClientRequest } from 'node:http';
 import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';
 import { GrpError } from '@grp/core';
@@ -128,7 +132,7 @@ const callChecks: OptionChecks<CallOptions> = {
   method: is.anything,
   path: required(is.string),
   body: is.either(is.recordOf(is.anything), is.listOf(is.anything)),
-  source: is.objectWith('pipe'),
+  source: is.either(is.objectWith('pipe'), is.function),
   timeoutMs: timeoutCheck,
 };
 
@@ -158,12 +162,15 @@ interface Connection {
   readonly access: Access;
 }
 
+/** The content of an upload: a stream, or a function that returns a new stream of the same bytes at each call. */
+type UploadSource = Readable | (() => Readable);
+
 interface CallOptions {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly path: string;
   readonly body?: unknown;
   /** Raw bytes to send instead of the JSON `body`. */
-  readonly source?: Readable | undefined;
+  readonly source?: UploadSource | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number | undefined;
@@ -243,11 +250,12 @@ export class NodeClient {
 
   /**
    * Sends the bytes of `source` in a PUT request, and returns the JSON object in the response. If `source` fails, the
-   * call rejects with its error, and the node stores nothing.
+   * call rejects with its error, and the node stores nothing. If `source` is a function that opens the stream, and the
+   * path has a `request-id`, the upload can use a connection that is already open.
    */
   async upload<Document extends object>(
     path: string,
-    source: Readable,
+    source: Readable | (() => Readable),
     options: { readonly headers: Readonly<Record<string, string>>; readonly signal?: AbortSignal },
   ): Promise<Document> {
     const { headers, signal } = checkOptions('NodeClient.upload', options, transferChecks);
@@ -337,11 +345,11 @@ export class NodeClient {
   /** Sends a request in a way that the node accepts. A `Way` is a choice of TLS and credentials (access.ts). */
   #send(given: CallOptions): Promise<IncomingMessage> {
     const call = checkOptions('NodeClient', given, callChecks);
-    return call.source === undefined ? this.#sendRepeatable(call) : this.#sendUpload(call, call.source);
+    return call.source === undefined ? this.#sendInAnyWay(call) : this.#sendUpload(call);
   }
 
-  /** Sends a request that can be repeated until the node accepts its way. */
-  async #sendRepeatable(call: CallOptions): Promise<IncomingMessage> {
+  /** Sends a request in one way after another, until the node accepts one. */
+  async #sendInAnyWay(call: CallOptions): Promise<IncomingMessage> {
     const { url, access } = this.#connection;
     const { body, signal, timeoutMs = this.#connection.timeoutMs } = call;
     // Don't show a key or password to a node that is going to ask for TLS. Beyond loopback, that goes for any body.
@@ -355,24 +363,27 @@ export class NodeClient {
     return response;
   }
 
-  /** Sends an upload. Its stream cannot be read twice, so the right way has to be found with another request. */
-  async #sendUpload(call: CallOptions, source: Readable): Promise<IncomingMessage> {
+  /** Sends an upload. It may be large or readable only once, so the right way is found with another request. */
+  async #sendUpload(call: CallOptions): Promise<IncomingMessage> {
     const { url, access } = this.#connection;
+    const stream = typeof call.source === 'function' ? undefined : call.source;
     // An error of the stream before it is sent must not crash the process. `sendFrom` reports it.
-    source.on('error', () => {});
+    stream?.on('error', () => {});
     try {
       if (access.mayNeedSeveralAttempts(url)) await this.#findWay(call.signal);
       let upload: Promise<IncomingMessage> | undefined;
       return await access.send(url, (way) => (upload ??= this.#sendWithToken(call, way)));
     } catch (cause) {
-      source.destroy();
+      stream?.destroy();
       throw cause;
     }
   }
 
   /** Sends a harmless request, from which `access` learns the way that the node accepts. */
   async #findWay(signal: AbortSignal | undefined): Promise<void> {
-    (await this.#send({ method: 'GET', path: '/v1', signal })).destroy();
+    const response = await this.#send({ method: 'GET', path: '/v1', signal });
+    // Reading the response frees its connection for the next request.
+    await readWhole(response, responseBytesMax).catch(() => {});
   }
 
   /**
@@ -388,43 +399,54 @@ export class NodeClient {
       // A body may have a key, a password or a backup in it. No node accepts one from a stranger on another host anyway.
       if ((call.body ?? call.source) !== undefined) access.requireEncryption(way.url, 'request');
     }
-    const response = await this.#sendOnce(call, way, authorization);
+    const response = await this.#exchange(call, way, this.#headersOf(call, authorization));
     if (response.statusCode !== 401) return response;
     if (way.tokenFile?.renew(token) !== true || call.source !== undefined) throw await this.#readError(response);
     response.resume();
     return this.#sendWithToken(call, way);
   }
 
-  /** Sends a request on a new connection, and resolves when the headers of the response have arrived. */
-  #sendOnce(call: CallOptions, way: Way, authorization: string | undefined): Promise<IncomingMessage> {
-    const { method, path, body, source, signal, timeoutMs = this.#connection.timeoutMs } = call;
-    const payload = body === undefined ? undefined : JSON.stringify(body);
-    const headers: Record<string, string> = {
+  #headersOf(call: CallOptions, authorization: string | undefined): Record<string, string> {
+    const { body, source, timeoutMs = this.#connection.timeoutMs } = call;
+    return {
       accept: 'application/json, text/event-stream',
       // Tell the node our timeout, so that it can report what it is waiting for before we give up.
       ...(timeoutMs > 0 && { 'grp-timeout-ms': String(Math.ceil(timeoutMs)) }),
+      // A node may reject an upload before all bytes have arrived. Keep-alive prevents it from closing the connection
+      // before we have read that response.
+      ...(source !== undefined && { connection: 'keep-alive' }),
       ...call.headers,
+      ...(body !== undefined && { 'content-type': 'application/json' }),
+      ...(authorization !== undefined && { authorization }),
     };
-    if (payload !== undefined) headers['content-type'] = 'application/json';
-    if (authorization !== undefined) headers['authorization'] = authorization;
+  }
 
-    const { Agent, request } = httpModule(way.url);
-    // A node may reject an upload before all bytes have arrived. Keep-alive prevents it from closing the connection
-    // before we have read that response. Other requests use `agent: false`, which gives a one-off connection.
-    const keepAlive = { keepAlive: true, maxSockets: 1 };
-    const agent = source === undefined ? false : new Agent(keepAlive);
+  /**
+   * Sends a request, and resolves when the headers of the response have arrived.
+   * @param isResent true if a shared connection was closed during the first attempt, which the node may have received
+   */
+  #exchange(call: CallOptions, way: Way, headers: Record<string, string>, isResent = false): Promise<IncomingMessage> {
+    const { method, path, body, signal, timeoutMs = this.#connection.timeoutMs } = call;
+    const payload = body === undefined ? undefined : JSON.stringify(body);
+    const url = new URL(path, way.url);
+    // `false` gives the request a new connection of its own.
+    const agent = isRepeatable(call) && !isResent ? sharedAgent(url) : false;
+
     return new Promise((resolve, reject) => {
-      const options = { method, headers, agent, signal, ...way.tls } as const;
-      const outgoing = request(new URL(path, way.url), options, (response) => {
-        if (agent !== false) response.once('end', () => agent.destroy());
+      const source = typeof call.source === 'function' ? call.source() : call.source;
+      let hasResponse = false;
+      const outgoing = httpModule(way.url).request(url, { method, headers, agent, signal, ...way.tls }, (response) => {
+        hasResponse = true;
         resolve(response);
       });
 
       const isConnected = limitWaiting(outgoing, { ...this.#connection, timeoutMs });
       outgoing.on('error', (cause: NodeJS.ErrnoException) => {
-        if (agent !== false) agent.destroy();
+        if (hasResponse) return; // the reader of the response gets the error
+        const wasClosedWhileIdle = outgoing.reusedSocket && (cause.code === 'ECONNRESET' || cause.code === 'EPIPE');
         if (cause instanceof GrpError || cause === source?.errored) reject(cause);
-        else void this.#explainError(cause, way, isConnected(), timeoutMs).then(reject);
+        else if (wasClosedWhileIdle) resolve(this.#exchange(call, way, headers, /* isResent */ true));
+        else void this.#explainError(cause, way, isResent || isConnected(), timeoutMs).then(reject);
       });
       if (source === undefined) outgoing.end(payload);
       else sendFrom(source, outgoing);
@@ -466,6 +488,25 @@ export class NodeClient {
   }
 }
 
+/** Whether a second copy of a request has no further effect, and its body can be sent again. */
+function isRepeatable({ method, path, source }: CallOptions): boolean {
+  return (method === 'GET' || /[?&]request-id=/.test(path)) && typeof source !== 'object';
+}
+
+/**
+ * The shared connections of this process, by protocol. An agent keeps connections with different certificates apart,
+ * and its idle connections do not keep the process alive.
+ */
+const agents = new Map<string, Agent>();
+/** An idle connection is closed after this long, because a node limits the number of its connections. */
+const idleMs = 4_000;
+
+function sharedAgent({ href, protocol }: URL): Agent {
+  const agent = agents.get(protocol) ?? new (httpModule(href).Agent)({ keepAlive: true, timeout: idleMs });
+  agents.set(protocol, agent);
+  return agent;
+}
+
 /** Appends `values` to a path as a query string, leaving out those that are undefined. */
 export function withQuery(path: string, values: Readonly<Record<string, unknown>>): string {
   const entries = Object.entries(values).filter(([, value]) => value !== undefined);
@@ -482,18 +523,20 @@ export function withQuery(path: string, values: Readonly<Record<string, unknown>
  */
 function limitWaiting(outgoing: ClientRequest, { url, timeoutMs, connectMs }: Connection): () => boolean {
   let isConnected = false;
-  const timeoutError = cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs } });
-  outgoing.setTimeout(timeoutMs, () => outgoing.destroy(isConnected ? timeoutError : new Error('no response')));
+  const timeoutError = (): Error => cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs } });
+  outgoing.setTimeout(timeoutMs, () => outgoing.destroy(isConnected ? timeoutError() : new Error('no response')));
   if (connectMs !== undefined && connectMs < timeoutMs) {
     const timer = setTimeout(() => isConnected || outgoing.destroy(new Error('no connection')), connectMs);
     outgoing.once('close', () => clearTimeout(timer));
   }
   outgoing.once('socket', (socket) => {
+    isConnected = outgoing.reusedSocket;
+    if (isConnected) return;
     socket.once('connect', () => (isConnected = true));
     // `outgoing.setTimeout` takes effect only once the socket has connected, and connecting can take minutes if packets
     // are dropped. So start the timeout on the socket now. For a host name, start it after the DNS lookup, which takes
     // seconds whenever the first name server is down.
-    if (isIP(outgoing.host) === 0) socket.once('lookup', () => socket.setTimeout(timeoutMs));
+    if (isIP(outgoing.host) === 0) socket.setTimeout(0).once('lookup', () => socket.setTimeout(timeoutMs));
     else socket.setTimeout(timeoutMs);
   });
   return () => isConnected;
@@ -507,9 +550,11 @@ function isSuccess({ statusCode = 0 }: IncomingMessage): boolean {
 function sendFrom(source: Readable, outgoing: ClientRequest): void {
   if (source.errored) return void outgoing.destroy(source.errored);
   source.once('error', (cause) => outgoing.destroy(cause));
-  outgoing.once('response', () => {
+  outgoing.once('response', (response) => {
     source.unpipe(outgoing);
     source.destroy();
+    // After an early response, the node still waits for the rest of the body, so the connection is of no further use.
+    response.once('end', () => outgoing.writableFinished || outgoing.destroy());
   });
   outgoing.once('error', () => source.destroy());
   source.pipe(outgoing);

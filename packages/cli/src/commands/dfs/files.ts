@@ -242,19 +242,28 @@ export async function sendFile(options: SendOptions): Promise<PutDocument> {
     isUsedUp = !source.again;
 
     let readAt = performance.now();
-    const { stream, sha256 } = source.read((bytes) => {
-      readAt = performance.now();
-      options.onBytes?.(bytes);
-    }, signal);
-    stream.once('end', () => options.onSent?.());
+    let readBytes = 0;
+    let reading: ReturnType<Source['read']> | undefined;
+    const read = (): Readable => {
+      // The client reads the source again if its connection turns out to be closed. Take back the progress then.
+      if (readBytes > 0) options.onBytes?.(-readBytes);
+      readBytes = 0;
+      reading = source.read((bytes) => {
+        readAt = performance.now();
+        readBytes += bytes;
+        options.onBytes?.(bytes);
+      }, signal);
+      return reading.stream.once('end', () => options.onSent?.());
+    };
+    const pipe = source.again ? undefined : read();
     const put = await client
-      .upload<PutDocument>(path, stream, { headers, ...(signal && { signal }) })
+      .upload<PutDocument>(path, pipe ?? read, { headers, ...(signal && { signal }) })
       .catch((cause: unknown) => {
-        const awaitsInput = !source.again && !stream.readableEnded && stream.readableLength === 0;
+        const awaitsInput = pipe?.readableEnded === false && pipe.readableLength === 0;
         throw awaitsInput ? blamePausedInput(cause, client.url, performance.now() - readAt) : cause;
       });
 
-    const expected = sha256();
+    const expected = reading?.sha256() ?? '';
     if (put.sha256 !== expected) throw cliError('DFS_ALTERED', { context: { found: put.sha256, expected } });
     return put;
   };

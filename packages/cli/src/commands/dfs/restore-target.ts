@@ -11,6 +11,7 @@
 // without content that records a removal. restore.ts sets `file.ifVersion`, which makes the write conditional: it is
 // the number that the file's newest version in the store must have, or 0 if the file must not exist.
 import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { GrpError, systemClock } from '@grp/core';
 import { groupBy, settlesWithin } from '@grp/core/internal';
 import { recordsBefore, type RestoreLookup, type SavedVersion, type VersionFacts } from '@grp/dfs/internal';
@@ -239,8 +240,11 @@ async function putAgain(
 ): Promise<number> {
   const put = { name: file.name, keep: file.keep, replicas: facts.replicas, headers: restoreHeaders(facts), signal };
   const condition = ifVersion === 0 ? { ifAbsent: true } : { ifVersion };
-  const { version } = await sendContent(content, (pieces) => {
-    const source = { bytes: facts.bytes, again: false, read: () => hashed(pieces, () => {}), close: async () => {} };
+  const { version } = await sendContent(content, async (streamed) => {
+    // Small content is kept in memory, because only an upload that can be repeated shares its connection.
+    const again = facts.bytes <= gatheredBytes;
+    const pieces = again ? [await buffer(streamed)] : streamed;
+    const source = { bytes: facts.bytes, again, read: () => hashed(pieces, () => {}), close: async () => {} };
     return sendFile({ ...put, ...condition, clients: [client], source });
   });
   return version;
