@@ -1,4 +1,4 @@
-// `connectKv` sends bytes to a server that offers to take them, and JSON to any other.
+// `connectKv` sends bytes, and JSON to a server that refuses them.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -17,15 +17,15 @@ import { PutRequest, TxnRequest } from '../src/messages.ts';
 import { bytesTag } from '../src/tags.ts';
 import { oneServer } from './support/one-server.ts';
 
-/** A server whose status `offers` bytes or not, and which treats them as `bytes` says. It records each request. */
-async function serve(how: { offers: boolean; bytes: 'taken' | 'refused' | 'page' | 'cut'; type?: string }) {
+/** A server that treats binary requests as `bytes` says. It records each request. */
+async function serve(how: { bytes: 'taken' | 'refused' | 'page' | 'cut'; type?: string }) {
   const { service } = oneServer();
   const seen: string[] = [];
   const server = createServer(async (request, response) => {
     const name = request.url?.slice('/v1/kv/'.length) ?? '';
     const body = await buffer(request);
     if (name === 'status') {
-      response.end(JSON.stringify(how.offers ? { contentTypes: [binaryType] } : {}));
+      response.end('{}');
       return;
     }
 
@@ -63,31 +63,20 @@ async function writeAndRead(kv: Kv): Promise<void> {
 }
 
 test.each([
-  { offers: true, form: 'bytes' },
-  { offers: false, form: 'json' },
-])('a client sends $form if the offer of bytes is $offers', async ({ offers, form }) => {
-  const { servers, seen } = await serve({ offers, bytes: offers ? 'taken' : 'refused' });
+  { bytes: 'taken', requests: ['range bytes', 'batch bytes', 'put bytes', 'range bytes'] },
+  { bytes: 'refused', requests: ['range bytes', 'range json', 'batch json', 'put json', 'range json'] },
+] as const)('a client begins with bytes, and works if they are $bytes', async ({ bytes, requests }) => {
+  const { servers, seen } = await serve({ bytes });
   await using kv = connectKv({ servers });
-  await writeAndRead(kv);
-  expect(seen).toEqual([`batch ${form}`, `put ${form}`, `range ${form}`]);
   expect(await kv.get('none')).toBeUndefined();
+  await writeAndRead(kv);
+  expect(seen).toEqual(requests);
   await expect(kv.get('a', { revision: 99 })).rejects.toMatchObject({ code: 'KV_REVISION_FUTURE' });
   await expect(kv.put('a', '', { lease: 5n })).rejects.toMatchObject({ code: 'KV_LEASE_NOT_FOUND' });
 });
 
-test('a client goes on with JSON if bytes are refused in spite of the offer', async () => {
-  const how = { offers: true, bytes: 'refused' as const };
-  const { servers, seen } = await serve(how);
-  await using kv = connectKv({ servers });
-  await kv.members();
-  how.offers = false;
-  expect(await kv.get('a')).toBeUndefined();
-  await writeAndRead(kv);
-  expect(seen).toEqual(['range bytes', 'range json', 'batch json', 'put json', 'range json']);
-});
-
 test('a client reads a response to whose content type a proxy has added a charset', async () => {
-  const { servers, seen } = await serve({ offers: true, bytes: 'taken', type: `${binaryType}; charset=utf-8` });
+  const { servers, seen } = await serve({ bytes: 'taken', type: `${binaryType}; charset=utf-8` });
   await using kv = connectKv({ servers });
   await writeAndRead(kv);
   expect(seen).toEqual(['batch bytes', 'put bytes', 'range bytes']);
@@ -97,14 +86,13 @@ test.each([
   { what: 'the empty page of a proxy', bytes: 'page' },
   { what: 'a response that has lost its body', bytes: 'cut' },
 ] as const)('$what is not taken for a missing key', async ({ bytes }) => {
-  const { servers } = await serve({ offers: true, bytes });
+  const { servers } = await serve({ bytes });
   await using kv = connectKv({ servers });
-  await kv.members();
   await expect(kv.get('a', { timeoutMs: 300 })).rejects.toMatchObject({ code: 'KV_UNAVAILABLE' });
 });
 
 test("an application's transport gets JSON, even if it wraps the default one", async () => {
-  const { servers, seen } = await serve({ offers: true, bytes: 'taken' });
+  const { servers, seen } = await serve({ bytes: 'taken' });
   await using kv = connectKv({ servers, transport: { ...httpTransport() } });
   await writeAndRead(kv);
   expect(seen).toEqual(['batch json', 'put json', 'range json']);

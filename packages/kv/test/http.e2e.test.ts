@@ -1,18 +1,27 @@
 // The client of nodes over real HTTP.
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { create } from '@grp/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../src/bytes.ts';
+import { binaryType } from '../src/http/binary.ts';
 import { answerKvRequest } from '../src/http/documents.ts';
 import { watchLines } from '../src/http/watch-lines.ts';
 import { connectKv } from '../src/index.ts';
 import { PutRequest } from '../src/messages.ts';
 import { oneServer } from './support/one-server.ts';
+
+/** Creates a server that refuses binary requests, so that `listener` has to handle only JSON. */
+function createJsonServer(listener: RequestListener) {
+  return createServer((request, response) => {
+    if (request.headers['content-type'] === binaryType) response.writeHead(415).end();
+    else listener(request, response);
+  });
+}
 
 test('watches work behind a proxy that finds their list too large', async () => {
   const { service, clock } = oneServer();
@@ -36,7 +45,7 @@ test('watches work behind a proxy that finds their list too large', async () => 
 
 /** A client behind a proxy that responds with `refusal`, except to the routes in `passed`. `puts` gets the position of each put. */
 async function behindProxy(passed: Readonly<Record<string, object>>, refusal: () => number, puts: unknown[]) {
-  const server = createServer((request, response) => {
+  const server = createJsonServer((request, response) => {
     request.resume();
     const name = request.url?.slice('/v1/kv/'.length) ?? '';
     if (name === 'put') puts.push(request.headers['grp-position']);
@@ -82,7 +91,7 @@ test('requests share connections, and what a server refuses keeps its code and i
   const { service } = oneServer();
   const tokens = new Set<string | undefined>();
   let connections = 0;
-  const server = createServer((request, response) => {
+  const server = createJsonServer((request, response) => {
     tokens.add(request.headers.authorization);
     const name = request.url?.slice('/v1/kv/'.length) ?? '';
     const ask = async () => {
@@ -111,7 +120,7 @@ test('requests share connections, and what a server refuses keeps its code and i
 
 test('a release that keeps failing is reported, and lets the process end', async () => {
   const { service } = oneServer();
-  const server = createServer(async (request, response) => {
+  const server = createJsonServer(async (request, response) => {
     const name = request.url?.slice('/v1/kv/'.length) ?? '';
     if (name !== 'lease-grant') return void response.destroy();
     const body = (await json(request)) as Record<string, unknown>;

@@ -6,6 +6,7 @@ import { json, text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { cert, key } from '@grp/testkit/certificate';
 import { expect, onTestFinished, test } from 'vitest';
+import { binaryType } from '../src/http/binary.ts';
 import { answerKvRequest, type JsonObject } from '../src/http/documents.ts';
 import { localService } from './local-log.ts';
 
@@ -18,6 +19,7 @@ async function blockedHolder() {
   const server = createServer({ cert, key }, async (request, response) => {
     const name = request.url?.replace('/v1/kv/', '') ?? '';
     if (name === 'status') return void response.end('{}');
+    if (request.headers['content-type'] === binaryType) return void response.writeHead(415).end();
     if (state.isBlocked && state.isRefusing) {
       const error = { code: 'KV_DENIED', message: 'The token has ended.' };
       return void response.writeHead(403).end(JSON.stringify({ error }));

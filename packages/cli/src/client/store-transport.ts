@@ -2,10 +2,16 @@
 // credentials for each server as `NodeClient` does (access.ts), also for the servers that the client learns later.
 import { GrpError } from '@grp/core';
 import type { KvTransport } from '@grp/kv';
+import type { PostBytes } from '@grp/kv/api';
 import { errorFromResponse } from '../frame/errors.ts';
 import { isPlainFile } from '../frame/input.ts';
 import type { Access, Way } from './access.ts';
 import { isAccessFailure } from './failure.ts';
+
+/** A transport that can also send keys and values as bytes, which costs less than JSON. */
+export interface StoreTransport extends KvTransport {
+  readonly postBytes: PostBytes;
+}
 
 /**
  * @param urls the nodes that the command starts with
@@ -15,27 +21,30 @@ export async function storeTransport(
   access: Access,
   urls: readonly string[],
   tokenPath: string | undefined,
-): Promise<KvTransport> {
-  const { httpTransport } = await import('@grp/kv/api');
+): Promise<StoreTransport> {
+  const { defaultTransport } = await import('@grp/kv/api');
   const scheme = urls.some((url) => url.startsWith('https:')) ? 'https' : 'http';
   // Pass a regular file by name, so that the transport can read it again if a node rejects the token. A pipe can be
   // read only once, so pass its content instead.
   const isRereadable = tokenPath !== undefined && (await isPlainFile(tokenPath));
 
-  const transports = new WeakMap<Way, KvTransport>();
-  const transportOf = (way: Way): KvTransport => {
+  const transports = new WeakMap<Way, StoreTransport>();
+  const transportOf = (way: Way): StoreTransport => {
+    const known = transports.get(way);
+    if (known !== undefined) return known;
     const login = way.tokenFile && (isRereadable ? { tokenFile: tokenPath } : { token: way.tokenFile.token });
     // `Access` has already decided whether the token may travel this way.
     const options = { ...login, tls: way.tls ?? false, insecure: true, errorOf: errorFromResponse };
-    const transport = transports.get(way) ?? httpTransport(options);
-    transports.set(way, transport);
-    return transport;
+    const { transport, postBytes } = defaultTransport(options);
+    const created = { ...transport, postBytes };
+    transports.set(way, created);
+    return created;
   };
 
   /** The given servers with which a connection may still succeed. */
   const candidates = new Set(urls.map((url) => new URL(url).host));
   let hasResponse = false;
-  const send = async <Result>(server: string, request: (transport: KvTransport) => Promise<Result>) => {
+  const send = async <Result>(server: string, request: (transport: StoreTransport) => Promise<Result>) => {
     try {
       const response = await access.send(`${scheme}://${server}`, (way) => request(transportOf(way)));
       hasResponse = true;
@@ -51,6 +60,8 @@ export async function storeTransport(
   };
   return {
     post: (server, path, body, options) => send(server, (transport) => transport.post(server, path, body, options)),
+    postBytes: (server, path, body, options) =>
+      send(server, (transport) => transport.postBytes(server, path, body, options)),
     get: (server, path, options) => send(server, (transport) => transport.get(server, path, options)),
   };
 }

@@ -2,9 +2,9 @@
 // until their timeout, so without a note, a command whose servers are all down would seem to hang.
 import { GrpError } from '@grp/core';
 import { systemErrorCode } from '@grp/core/internal';
-import type { KvTransport } from '@grp/kv';
 import { tableWidth, wrapAdvice } from '../frame/output.ts';
 import { listenerAt, parsePlace, reasonOf } from './failure.ts';
+import type { StoreTransport } from './store-transport.ts';
 
 /**
  * Formats the note for a command that has begun to wait.
@@ -50,7 +50,7 @@ export async function withWaitingNote<Value>(
 }
 
 /** A transport that knows whether any of its requests may have reached a node. */
-export interface WatchedTransport extends KvTransport {
+export interface WatchedTransport extends StoreTransport {
   /** Returns false if no attempt has established a connection, so that no write can have taken effect. */
   readonly mayHaveSent: () => boolean;
 }
@@ -61,7 +61,7 @@ export interface WatchedTransport extends KvTransport {
  *   that no connection has succeeded
  */
 export function watchTransport(
-  transport: KvTransport,
+  transport: StoreTransport,
   servers: readonly string[],
   onWait: (what: string) => void,
 ): WatchedTransport {
@@ -88,6 +88,8 @@ export function watchTransport(
   };
   return {
     post: (server, path, body, options) => watch(server, transport.post(server, path, body, { ...options, onConnect })),
+    postBytes: (server, path, body, options) =>
+      watch(server, transport.postBytes(server, path, body, { ...options, onConnect })),
     get: (server, path, options) => watch(server, transport.get(server, path, { ...options, onConnect })),
     mayHaveSent: () => isConnected,
   };

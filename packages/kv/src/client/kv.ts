@@ -81,7 +81,7 @@ import {
   type KvWatchOptions,
   type LockOptions,
 } from './options.ts';
-import { readAll } from './pages.ts';
+import { listRequest, readAll } from './pages.ts';
 import { Queues } from './queues.ts';
 import { applyChanges } from './range-copy.ts';
 import { Releases } from './releases.ts';
@@ -249,16 +249,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   #read(keys: KvKeys, options: KvListOptions): Promise<AtRevision<readonly KeyValue[]>> {
-    const { local = false, revision = 0, limit = 0, keysOnly = false } = options;
-    const numbers = { revision: whole('revision', revision), limit: whole('limit', limit) };
-    const request = create(RangeRequest, {
-      ...rangeOfKeys(keys),
-      ...numbers,
-      // This is etcd's name for a read from the server's own replica, which may be stale.
-      serializable: local,
-      keysOnly,
-    });
-    return readAll(this.#client, request, options);
+    return readAll(this.#client, listRequest(keys, options), options);
   }
 
   /**

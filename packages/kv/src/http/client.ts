@@ -5,7 +5,7 @@
 // - `execute` combines concurrent writes into batches where it can.
 // - `#ask` limits the number of concurrent requests. It has a separate queue for each "lane", or class of request.
 // - `#call` chooses a server, retries at other servers, and "hedges": if a server is slow, it asks a second one too.
-// - `#exchange` makes one attempt. It sends bytes if the server's status has offered that, and JSON otherwise.
+// - `#exchange` makes one attempt. It sends bytes, unless the transport or a proxy takes only JSON.
 //
 // A write can therefore reach several servers. It still takes effect only once, because all its attempts carry the same
 // request id. The store remembers only recent ids, so each attempt also carries a "position": a log index that was
@@ -72,7 +72,7 @@ import { encodeCommand, isRenewal, type CommandRequest } from '../codec.ts';
 import { forgottenError, kvError } from '../errors.ts';
 import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest } from '../messages.ts';
 import { withAttemptTimeout } from './attempt-timeout.ts';
-import { binaryType, decodeResponse } from './binary.ts';
+import { decodeResponse } from './binary.ts';
 import { jsonOf, parseAtRevision } from './documents.ts';
 import { StoreChangeListeners } from '../store-change.ts';
 import { Positions, type Positioned } from './positions.ts';
@@ -108,8 +108,6 @@ interface KvHttpOptions extends KnownServers {
 /** The fields of `/v1/kv/status` that the client uses. */
 interface StatusDocument extends Positioned {
   readonly storeId?: string;
-  /** The content types in which the server takes requests. */
-  readonly contentTypes?: readonly string[];
   readonly servers?: readonly ({
     readonly id: string;
     readonly leader: boolean;
@@ -244,8 +242,8 @@ export class KvHttpClient implements KvBackend {
   /** Advice for errors, in case the user gave the wrong port. It is cleared once a server has responded. */
   #portHint: string;
   readonly #statusRounds: StatusRounds;
-  /** The servers whose last status has offered binary requests, unless they have refused one since. */
-  readonly #takingBytes = new Set<string>();
+  /** The addresses that have refused a binary request. They get JSON from then on. */
+  readonly #refusingBytes = new Set<string>();
   /** When the client last warned that the servers have no room for more watches. */
   #fullWarnedAt = -Infinity;
   /** The greatest revision returned by a command or range read. Watches use it to detect a restored store. */
@@ -471,7 +469,7 @@ export class KvHttpClient implements KvBackend {
     request: HttpRequest<Result>,
     options: TransportOptions,
   ): Promise<Reply<Result>> {
-    const binaryReply = this.#takingBytes.has(server) ? await this.#exchangeBytes(server, request, options) : undefined;
+    const binaryReply = await this.#exchangeBytes(server, request, options);
     const reply = binaryReply ?? (await this.#exchangeJson(server, request, options));
     if (this.#statusRounds.claim(server)) void detached(() => this.#readStatus(server));
     this.#store.used();
@@ -495,7 +493,7 @@ export class KvHttpClient implements KvBackend {
     options: TransportOptions,
   ): Promise<Reply<Result> | undefined> {
     const { postBytes } = this.#options;
-    if (binary === undefined || postBytes === undefined) return undefined;
+    if (binary === undefined || postBytes === undefined || this.#refusingBytes.has(server)) return undefined;
     try {
       const body = await postBytes(server, `/v1/kv/${name}`, binary.body(), this.#withStore(options));
       const response = decodeResponse(body);
@@ -503,7 +501,7 @@ export class KvHttpClient implements KvBackend {
     } catch (cause) {
       // Status 415 means that the content type was refused, for example by a proxy that allows only JSON.
       if (!(cause instanceof GrpError) || cause.context['status'] !== 415) throw cause;
-      this.#takingBytes.delete(server);
+      this.#refusingBytes.add(server);
       return undefined;
     }
   }
@@ -635,13 +633,8 @@ export class KvHttpClient implements KvBackend {
     return storeId === undefined ? options : { ...options, storeId };
   }
 
-  /** Reads a server's status, and notes whether it takes binary requests. */
   async #status(server: string, options: TransportOptions): Promise<StatusDocument> {
-    const lines = await this.#transport.get(server, '/v1/kv/status', this.#withStore(options));
-    const status: StatusDocument = await jsonFrom(lines);
-    if (status.contentTypes?.includes(binaryType) === true) this.#takingBytes.add(server);
-    else this.#takingBytes.delete(server);
-    return status;
+    return jsonFrom(await this.#transport.get(server, '/v1/kv/status', this.#withStore(options)));
   }
 
   /** Returns a request id of 16 random bytes. */

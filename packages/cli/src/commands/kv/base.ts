@@ -38,7 +38,7 @@ export abstract class KvCommand extends GrpCommand {
    * servers in order to give the error a more specific message and hint.
    */
   async withKv<Value>(flags: GlobalFlags, work: (kv: Kv) => Promise<Value>): Promise<Value> {
-    const { connectKv } = await import('@grp/kv/api');
+    const { connectWithBytes } = await import('@grp/kv/api');
     const urls = (await this.#clients(flags)).map(({ url }) => url);
     const servers = urls.map((url) => new URL(url).host);
     const timeoutMs = flags.timeout ?? timeoutMsDefault;
@@ -46,7 +46,7 @@ export abstract class KvCommand extends GrpCommand {
     // `watchTransport` tells the user what a slow command is waiting for, and tracks whether it ever had a connection.
     const http = await storeTransport(this.access(flags), urls, flags['token-file']);
     const transport = watchTransport(http, servers, (what) => this.say(waitingText(what, timeoutMs)));
-    const kv = connectKv({ servers, transport, timeoutMs });
+    const kv = connectWithBytes({ servers, transport, timeoutMs }, transport.postBytes);
     try {
       return await work(kv);
     } catch (cause) {

@@ -13,10 +13,12 @@
 // - `onlyPrints`: whether it may exit when stdout is closed.
 import { buffer } from 'node:stream/consumers';
 import { hostname } from 'node:os';
-import { anySignal, escapeName } from '@grp/core/internal';
-import type { KvEntry } from '@grp/kv';
+import { GrpError } from '@grp/core';
+import { anySignal, escapeName, plural } from '@grp/core/internal';
+import type { KvEntry, KvListOptions } from '@grp/kv';
+import { reworded } from '../../client/failure.ts';
 import { cliError, valueError } from '../../frame/errors.ts';
-import { command } from '../../frame/base.ts';
+import { command, type GlobalFlags } from '../../frame/base.ts';
 import { argument, optionalArgument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { readStdin } from '../../frame/input.ts';
 import { parseWhole } from '../../frame/values.ts';
@@ -62,6 +64,39 @@ const readFlags = {
   limit: whole('print at most this many keys', 1, 1_000_000),
 };
 
+/**
+ * Prints one line for each key with a prefix, page by page. It does not wait for a slow reader of stdout, such as a
+ * pager, because the store could meanwhile compact the revision of the listing.
+ *
+ * `--json` does not use this function. Its result is one document, which an error must not interrupt.
+ */
+async function printEntries(
+  grp: KvCommand,
+  flags: GlobalFlags,
+  { prefix, ...options }: KvListOptions & { readonly prefix: string },
+  lineOf: (entry: KvEntry) => string,
+): Promise<undefined> {
+  const { listInPages } = await import('@grp/kv/api');
+  let count = 0;
+  try {
+    await grp.withKv(flags, async ({ backend }) => {
+      for await (const entries of listInPages(backend, { prefix }, options)) {
+        if (entries.length > 0) grp.print(entries.map(lineOf).join('\n'));
+        count += entries.length;
+      }
+    });
+  } catch (cause) {
+    if (count === 0 || !(cause instanceof GrpError)) throw cause;
+    const message = `${cause.message} The list ends after ${plural(count, 'key')}, and is incomplete.`;
+    throw reworded(cause, { message, hint: 'Repeat the command.' });
+  }
+  if (count === 0) grp.say('There are no such keys.');
+}
+
+function entryLine({ key, value }: KvEntry): string {
+  return `${escapeName(key)} ${entryText(value)}`;
+}
+
 /** Defines `kv rm`, or its hidden alias `kv del`. */
 function removeCommand(verb: 'rm' | 'del') {
   return command(KvCommand, {
@@ -96,6 +131,9 @@ export const kvCommands = {
     shared: { sets: ['local'], selects: ['prefix', 'revision', 'limit'] },
     async run({ args, flags }) {
       const { local, revision, limit, prefix } = flags;
+      if (prefix && !this.jsonEnabled()) {
+        return printEntries(this, flags, { prefix: args.key, local, revision, limit }, entryLine);
+      }
       const entries = await this.withKv(flags, (kv) =>
         kv.list(prefix ? { prefix: args.key } : args.key, { local, revision, limit }),
       );
@@ -105,10 +143,7 @@ export const kvCommands = {
         const key = JSON.stringify(args.key);
         throw kvError('KV_KEY_NOT_FOUND', { context: { key }, hint: 'See all keys with: grp kv ls' });
       }
-      if (first === undefined) this.say('There are no such keys.');
-      for (const { key, value, bytes } of entries) {
-        this.print(prefix ? `${escapeName(key)} ${entryText(value)}` : bytes);
-      }
+      if (first !== undefined) this.print(first.bytes);
       return document('grp.kv.get/1', { entries: entries.map(entryFields) });
     },
   }),
@@ -141,11 +176,10 @@ export const kvCommands = {
     shared: { sets: ['local'], selects: ['revision', 'limit'] },
     async run({ args: { prefix = '' }, flags }) {
       const { local, revision, limit } = flags;
-      const entries = await this.withKv(flags, (kv) => kv.list({ prefix }, { local, revision, limit, keysOnly: true }));
-      const keys = entries.map(({ key }) => key);
-      if (keys.length === 0) this.say('There are no such keys.');
-      for (const key of keys) this.print(escapeName(key));
-      return document('grp.kv.ls/1', { keys });
+      const options = { local, revision, limit, keysOnly: true };
+      if (!this.jsonEnabled()) return printEntries(this, flags, { prefix, ...options }, ({ key }) => escapeName(key));
+      const entries = await this.withKv(flags, (kv) => kv.list({ prefix }, options));
+      return document('grp.kv.ls/1', { keys: entries.map(({ key }) => key) });
     },
   }),
   'kv:rm': removeCommand('rm'),
@@ -227,9 +261,7 @@ A step is {"put": KEY, "value": TEXT}, {"get": KEY} or {"delete": KEY}. In "get"
       const { succeeded, revision, results } = await this.withKv(flags, (kv) => kv.txn(transaction));
       if (!succeeded) process.exitCode = 6;
       const fields = results.map(({ entries, deleted }) => ({ entries: entries.map(entryFields), deleted }));
-      const entryLines = results.flatMap(({ entries }) =>
-        entries.map(({ key, value }) => `${escapeName(key)} ${entryText(value)}`),
-      );
+      const entryLines = results.flatMap(({ entries }) => entries.map(entryLine));
       return this.show(document('grp.kv.txn/1', { succeeded, revision, results: fields }), () =>
         [succeeded ? 'all conditions held' : 'a condition did not hold', ...entryLines].join('\n'),
       );
