@@ -426,6 +426,7 @@ test('names are listed completely after many others between them were purged', (
 
 test('a snapshot is due after reports of many copies, although these are few entries', () => {
   const log = new Log();
+  const incarnation = log.join(3).get('n3') ?? 0;
   const ack = { node: 'n1', incarnation: 1, epoch: 1 };
   const items = Array.from({ length: 25_000 }, () => ({ blob: '', ack }));
   for (let entry = 0; entry < 10; entry++) {
@@ -433,14 +434,45 @@ test('a snapshot is due after reports of many copies, although these are few ent
     log.one({ kind: 'add-holders', items });
   }
   expect(log.meta.isSnapshotDue).toBe(true);
-  log.join(3);
   log.put('a', 1, ['n1', 'n2']);
   expect(log.meta.isSnapshotDue).toBe(false); // n3 may still report it
   log.one({
     kind: 'add-holders',
-    items: [{ blob: blobId(1), ack: { node: 'n3', incarnation: log.join(3).get('n3') ?? 0, epoch: 1 } }],
+    items: [{ blob: blobId(1), ack: { node: 'n3', incarnation, epoch: 1 } }],
   });
   expect(log.meta.isSnapshotDue).toBe(true);
   log.meta.snapshot();
   expect(log.meta.isSnapshotDue).toBe(false);
+});
+
+test('a snapshot does not wait for the reports of a join if it was already due before that join', () => {
+  const log = new Log();
+  log.join(3);
+  log.put('a', 1, ['n1', 'n2']);
+  const items = Array.from({ length: 25_000 }, () => ({ blob: '', ack: { node: 'n1', incarnation: 1, epoch: 1 } }));
+  const report = (): void => {
+    for (let entry = 0; entry < 10; entry++) log.one({ kind: 'add-holders', items });
+  };
+  report();
+  expect(log.meta.isSnapshotDue).toBe(false);
+  log.do({ ...joinOf('n1'), life: 'after a crash' });
+  expect(log.meta.isSnapshotDue).toBe(true);
+
+  log.meta.snapshot();
+  report();
+  expect(log.meta.isSnapshotDue).toBe(false);
+});
+
+test('a snapshot lists the files in the order of their names, as they were when it began', () => {
+  const log = new Log();
+  log.join(2);
+  const names = Array.from({ length: 1_500 }, (_, at) => `${1_000 + ((at * 7) % 1_500)}`);
+  for (const [blob, name] of names.entries()) log.put(name, blob, ['n1', 'n2']);
+  const [files, pieces] = [log.meta.state.files.capture(), log.meta.snapshotPieces()];
+  log.meta.state.forgetFile('1700');
+  log.put('1700 new', 2_000, ['n1', 'n2']);
+  expect(Array.from(files, ({ name }) => name)).toEqual(names.toSorted());
+
+  log.meta.restore(Buffer.concat([...pieces]));
+  expect(namesOf(log, '', '2000', 1_000)).toEqual(names.toSorted().slice(1_001));
 });

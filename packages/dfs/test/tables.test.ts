@@ -132,7 +132,7 @@ describe('the table of blobs', () => {
   });
 });
 
-test('files are in the order of their creation, after any changes', () => {
+test('files are in the order of their names, after any changes', () => {
   const state = new MetaState(metaConfig.defaults, safeRules);
   const map = new Map<string, number>();
   for (let version = 1; version <= 10_000; version++) {
@@ -148,9 +148,12 @@ test('files are in the order of their creation, after any changes', () => {
     expect(state.newest(name)?.version).toBe(map.get(name));
   }
   const captured = state.files.capture();
-  for (const name of [...map.keys()].slice(0, 500)) state.forgetFile(name);
-  expect(Array.from(captured, ({ name, versions }) => [name, versions[0]?.version])).toEqual([...map]);
-  expect([...state.files.keys()]).toEqual([...map.keys()].slice(500));
+  const names = [...map.keys()].toSorted();
+  for (const name of names.slice(0, 500)) state.forgetFile(name);
+  expect(Array.from(captured, ({ name, versions }) => [name, versions[0]?.version])).toEqual(
+    names.map((name) => [name, map.get(name)]),
+  );
+  expect([...state.files.keys()]).toEqual(names.slice(500));
 });
 
 test('the state gives its files and blobs as maps do', () => {
@@ -158,15 +161,15 @@ test('the state gives its files and blobs as maps do', () => {
   log.join(3);
   for (const [index, name] of ['b', 'a', 'b'].entries()) log.put(name, index + 1, ['n1', 'n2']);
   const { files, blobs } = log.meta.state;
-  expect([...files.keys()]).toEqual(['b', 'a']);
+  expect([...files.keys()]).toEqual(['a', 'b']);
   expect([...files].map(([name, { versions }]) => [name, versions.length])).toEqual([
-    ['b', 2],
     ['a', 1],
+    ['b', 2],
   ]);
   const seen: string[] = [];
   files.forEach((file, name) => seen.push(`${name} ${file.name}`));
   blobs.forEach(({ name }, blob) => seen.push(`${name} ${Number(blob)}`));
-  expect(seen).toEqual(['b b', 'a a', 'b 1', 'a 2', 'b 3']);
+  expect(seen).toEqual(['a a', 'b b', 'b 1', 'a 2', 'b 3']);
 });
 
 test('the index of a store has what a map would have, and lists it in the order of the ids', () => {

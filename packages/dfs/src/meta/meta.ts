@@ -45,6 +45,8 @@ export class DfsMeta {
   #restorer: SnapshotRestorer | undefined;
   /** The number of commands since the last snapshot. A command with a list of `items` counts once per item. */
   #changeCount = 0;
+  /** The value of `#changeCount` when a file server last joined. */
+  #changeCountAtJoin = 0;
 
   /** @throws GrpError CONFIG_INVALID */
   constructor(config: Partial<MetaConfig> = {}, rules: Partial<MetaRules> = {}) {
@@ -73,12 +75,16 @@ export class DfsMeta {
   /**
    * Whether the log should take a snapshot now, even if it has few entries. A joining server reports all its replicas
    * in entries that are small but slow to apply, so every later start would take longer to replay them than to restore
-   * a snapshot. Returns false while more than 1% of the blobs lack replicas, because the reports are probably still
-   * arriving and a snapshot would slow them down.
+   * a snapshot.
+   *
+   * While more than 1% of the blobs lack replicas, the reports are probably still arriving, and a snapshot would slow
+   * them down. Only the changes before the latest join count then. Those include earlier reports if a node has crashed
+   * before it finished its snapshot, and would otherwise pile up with each crash.
    */
   get isSnapshotDue(): boolean {
     const { size, deficientCount } = this.#state.blobs;
-    return this.#changeCount >= Math.max(snapshotChangesMin, size / 2) && deficientCount <= size / 100;
+    const changes = deficientCount > size / 100 ? this.#changeCountAtJoin : this.#changeCount;
+    return changes >= Math.max(snapshotChangesMin, size / 2);
   }
 
   /**
@@ -111,6 +117,7 @@ export class DfsMeta {
       // Every command gets its own position, which is at least the index of its entry. For example, if entry 10 has
       // three commands, they get the positions 10 to 12, and the first command of entry 11 gets 13.
       state.position = Math.max(state.position + 1, index);
+      if (command.kind === 'join') this.#changeCountAtJoin = this.#changeCount;
       this.#changeCount += 'items' in command ? command.items.length : 1;
       return applyCommand(state, command);
     });
@@ -129,7 +136,7 @@ export class DfsMeta {
    * are applied while the pieces are read.
    */
   snapshotPieces(): Iterable<Uint8Array> {
-    this.#changeCount = 0;
+    this.#changeCount = this.#changeCountAtJoin = 0;
     return captureState(this.#state);
   }
 
@@ -156,7 +163,7 @@ export class DfsMeta {
     if (!isLast) this.#restorer = restorer;
     if (!isLast || restorer === undefined) return;
     this.#state = restorer.finish();
-    this.#changeCount = 0;
+    this.#changeCount = this.#changeCountAtJoin = 0;
     for (const listener of this.#listeners) listener();
   }
 

@@ -46,8 +46,10 @@ function replayed(log: readonly Uint8Array[]): DfsMeta {
 
 const written = entries.map((commands) => encodeCommands(commands));
 const golden = JSON.parse(readFileSync(file, 'utf8')) as Golden;
-/** The same state is written in format 3 today, which differs only in the number in its first field. */
-const rewritten = golden.snapshot.replace(/^0801/, '0803');
+/** The records of the files `tea` and `gone`, which the tombstones follow. */
+const fileRecords = /(32..0a03746561.*)(32..0a04676f6e65.*?)(?=3a140a10)/;
+/** Today, the same state has the format 3 in its first field, and its files are in the order of their names. */
+const rewritten = golden.snapshot.replace(/^0801/, '0803').replace(fileRecords, '$2$1');
 
 test('a log of format 1 gives the same state', () => {
   const meta = replayed(golden.log.map(bytesOf));
