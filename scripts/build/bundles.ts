@@ -1,5 +1,5 @@
 // Helpers for bundling third-party packages into single files, which halves the time that they take to load. They are
-// used by release/pack.ts and tsup.config.ts.
+// used by release/pack.ts and command.ts.
 //
 // Only the `grp` command contains bundles. Our libraries import their dependencies as usual, so that users can update
 // those dependencies.
@@ -42,28 +42,6 @@ export async function bundlePackage(folder: string, to: string, apart: readonly 
     logLevel: 'error',
   });
   writeFileSync(join(to, 'LICENSES.txt'), collectLicences(metafile));
-}
-
-/** Copies what a built script uses of libraries into the script. Its own chunks and our packages stay separate. */
-export async function inlinePackages(file: string): Promise<void> {
-  await build({
-    ...compact,
-    entryPoints: [file],
-    outfile: file,
-    allowOverwrite: true,
-    bundle: true,
-    external: ['@grp/*'],
-    plugins: [
-      {
-        name: 'keep-chunks',
-        setup: (bundler) => bundler.onResolve({ filter: /^\.\/chunk-/ }, ({ path }) => ({ path, external: true })),
-      },
-    ],
-    platform: 'node',
-    format: 'esm',
-    target,
-    logLevel: 'error',
-  });
 }
 
 /** Returns the licence texts of all packages that went into a bundle, as listed in esbuild's `metafile`. */

@@ -33,7 +33,7 @@ import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { build, transformSync, type Plugin } from 'esbuild';
-import { bundlePackage, compact, inlinePackages, target as nodeTarget } from '../build/bundles.ts';
+import { bundlePackage, compact, target as nodeTarget } from '../build/bundles.ts';
 import {
   entryFiles,
   type EntryFiles,
@@ -147,8 +147,6 @@ async function writeStandalone(root: string, to: string, libraries: readonly str
   for (const { source, path } of placed.filter(({ manifest }) => bundled.includes(manifest.name))) {
     await bundlePackage(source, join(to, path), bundled);
   }
-  // Every command loads this file. Its library has sixteen modules, of which it needs only one small function.
-  await inlinePackages(join(to, 'node_modules/@grp/core/dist/internal-text.js'));
 
   // Write the files that re-export the entry points.
   for (const { name, script } of entries) {
@@ -251,6 +249,8 @@ const ownFiles: ReadonlySet<string> = new Set([
   'oclif.manifest.json',
   join('bin', 'run.js'),
   join('dist', 'LICENSES.txt'),
+  join('dist', 'command.cjs'),
+  join('dist', 'oclif-exports.cjs'),
 ]);
 /** The directory with the web console's built page, whose files are served to browsers. */
 const consolePage = join('dist', 'console') + sep;

@@ -1,12 +1,13 @@
 // How long one command takes: `npm run bench -- command [--turns 5] [--alone] [--json]`. The packed command asks a running
 // node with the cluster key. Beside it are the same command and node without a key, etcdctl with TLS, and the floor:
-// Node.js that loads the command's oclif and makes one plain request. `--command FILE` measures this installed `grp`
+// Node.js that loads oclif from one file and makes one plain request. `--command FILE` measures this installed `grp`
 // instead. Exit code 8: the key makes a command more than 15 % slower.
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { buildSync } from 'esbuild';
 import { writeCertificate, writeKeyFile } from '@grp/testkit/bench/encryption';
 import { startEtcd } from '@grp/testkit/bench/etcd';
 import { atMost, report, round, stoppedWith } from '@grp/testkit/bench/measuring';
@@ -34,8 +35,17 @@ function timed(program: string, ...args: readonly string[]): () => Promise<numbe
   };
 }
 
-function writeFloor(command: string, folder: string, http: string): string {
-  const oclif = join(dirname(command), 'node_modules/@grp/cli/dist/frame/oclif.cjs');
+function writeFloor(folder: string, http: string): string {
+  const oclif = join(folder, 'oclif.cjs');
+  const stdin = { contents: `require('@oclif/core');`, resolveDir: import.meta.dirname };
+  buildSync({
+    stdin,
+    outfile: oclif,
+    bundle: true,
+    platform: 'node',
+    minifyWhitespace: true,
+    external: ['typescript'],
+  });
   const file = join(folder, 'floor.cjs');
   const program = [
     `require('node:module').enableCompileCache();`,
@@ -60,7 +70,7 @@ await report({ name: 'command', version: 2, isJson: values.json, dir: tmpdir(), 
   for (const cluster of [keyed, plain]) await fill(cluster);
   const grp = ({ http, keyFlags }: LocalCluster, line: string) =>
     timed(process.execPath, command, ...line.split(' '), '--node', http, ...keyFlags);
-  const floor = timed(process.execPath, writeFloor(command, folder, plain.http));
+  const floor = timed(process.execPath, writeFloor(folder, plain.http));
 
   const etcd = values.alone ? undefined : stoppedWith(stack, await startEtcd(1, folder));
   const { cert, key } = writeCertificate(folder);

@@ -1,8 +1,5 @@
 #!/usr/bin/env node
-// The published command. The compile cache saves about a sixth of the start-up.
-import { readFileSync, writeFileSync } from 'node:fs';
-import module from 'node:module';
-
+// The published command. It checks the version of Node.js, and then runs the script that src/load-command.ts loads.
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
 if (!((major === 20 && minor >= 19) || (major === 22 && minor >= 12) || major > 22)) {
   console.error(`grp needs Node.js 20.19, or 22.12 or newer; this is ${process.versions.node}.`);
@@ -11,6 +8,7 @@ if (!((major === 20 && minor >= 19) || (major === 22 && minor >= 12) || major > 
 const root = new URL('..', import.meta.url);
 const argv = process.argv.slice(2);
 if (argv.length === 1 && argv[0] === '--version') {
+  const { readFileSync, writeFileSync } = process.getBuiltinModule('node:fs');
   // The text of oclif, without loading it: scripts ask for it, and expect a response at once.
   const { name, version } = JSON.parse(readFileSync(new URL('package.json', root), 'utf8'));
   try {
@@ -22,6 +20,6 @@ if (argv.length === 1 && argv[0] === '--version') {
 }
 // Users of a command cannot do anything about its libraries. With --no-deprecation, the property is read-only.
 Reflect.set(process, 'noDeprecation', true);
-module.enableCompileCache?.();
-const { runCli } = await import('../dist/main.js');
+const { loadCommand } = await import('../dist/load-command.js');
+const { runCli } = await loadCommand(argv);
 process.exit(await runCli(argv, { root }));

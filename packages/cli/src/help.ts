@@ -9,8 +9,7 @@
 //
 // oclif calls a group of commands, such as `kv`, a "topic", and separates the words of a command's id with colons, as
 // in `kv:put`. The page of such a topic (`grp kv --help`) is left to oclif. It is unrelated to the `helpTopics`.
-import type { Command, Interfaces, Hook } from '@oclif/core';
-import { Help } from './frame/oclif.ts';
+import { Help, type Command, type Interfaces, type Hook } from '@oclif/core';
 import { exitCodes, groupBy } from '@grp/core/internal';
 import { globalFlags } from './frame/flags.ts';
 import { wrap } from './frame/output.ts';

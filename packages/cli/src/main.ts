@@ -18,7 +18,7 @@ import { jsonText, tableWidth, wrapAdvice } from './frame/output.ts';
 import { exitCodeOf, toGrpError } from './frame/exit.ts';
 import { builtOptions } from './source-options.ts';
 
-export { sourceOptions } from './source-options.ts';
+export { builtOptions, sourceOptions } from './source-options.ts';
 
 /** Options of `runCli`. */
 export interface CliOptions {
@@ -57,7 +57,7 @@ async function runCommand(given: readonly string[], { root, pjson }: CliOptions)
   process.exitCode = undefined;
 
   try {
-    const { run, settings } = await import('./frame/oclif.ts');
+    const { run, settings } = await import('@oclif/core');
     settings.enableAutoTranspile = false; // not needed, because Node.js runs the sources directly
     const commands = pjson === undefined ? await builtOptions(root, argv) : { pjson, ignoreManifest: true };
     const options = { root: fileURLToPath(root), ...commands } as Interfaces.LoadOptions;
@@ -85,7 +85,7 @@ async function runCommand(given: readonly string[], { root, pjson }: CliOptions)
 /** Returns the command line for oclif, with `-h` replaced by `--help` where it asks for help. */
 async function expandShortHelp(given: readonly string[], options: Interfaces.LoadOptions): Promise<readonly string[]> {
   const { globalFlags } = await import('./frame/flags.ts');
-  const { Config } = await import('./frame/oclif.ts');
+  const { Config } = await import('@oclif/core');
   const hasHelp = async (id: string): Promise<boolean> => {
     const config = await Config.load(options);
     return (config.findCommand(id) ?? config.findTopic(id)) !== undefined;
@@ -101,7 +101,7 @@ async function expandShortHelp(given: readonly string[], options: Interfaces.Loa
 async function refuseFlagsBeforeVerb(argv: readonly string[], options: Interfaces.LoadOptions): Promise<void> {
   const [noun = '', flag = '', ...rest] = beforeSeparator(argv);
   if (!flag.startsWith('-') || rest.length === 0 || [flag, ...rest].includes('--help')) return;
-  const config = await (await import('./frame/oclif.ts')).Config.load(options);
+  const config = await (await import('@oclif/core')).Config.load(options);
   if (config.findCommand(noun) !== undefined) return;
   const verb = rest.find((word) => config.findCommand(`${noun}:${word}`) !== undefined);
   if (verb !== undefined) throw usageError(`Write flags after "${noun} ${verb}", not between these words.`);
@@ -119,7 +119,7 @@ async function requireSeparator(argv: readonly string[], options: Interfaces.Loa
   const idLength = argv[0]?.includes(':') === true ? 1 : 2;
   const [id, rest] = [argv.slice(0, idLength).join(':'), argv.slice(idLength)];
   if (!runners.has(id)) return;
-  const config = await (await import('./frame/oclif.ts')).Config.load(options);
+  const config = await (await import('@oclif/core')).Config.load(options);
   const { flags = {} } = config.findCommand(id) ?? {};
   const [name, program] = argumentsBeforeSeparator(rest, flags);
   if (program === undefined) return;

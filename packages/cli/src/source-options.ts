@@ -3,13 +3,13 @@
 // To start quickly, the CLI avoids loading what it does not need. For `grp kv get x`, it imports only the commands of
 // the topic `kv`. If possible, it also skips oclif's manifest, a generated file that describes all commands.
 import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { envName } from './frame/values.ts';
 import { otherRolesIn } from './roles/names.ts';
 
 /** The parts of `package.json` that say where the commands are. */
 interface PackageJson {
   readonly oclif?: Readonly<Record<string, unknown>>;
-  readonly grp?: { readonly programs?: readonly string[] };
 }
 
 interface LoadOptions {
@@ -25,15 +25,23 @@ function readPackageJson(root: URL): PackageJson {
   return JSON.parse(readFileSync(new URL('package.json', root), 'utf8')) as PackageJson;
 }
 
-/**
- * Returns the topic of the command line if that topic can be loaded alone. This requires that its index.ts is an entry
- * point of the build, as listed in `grp.programs` in package.json. The index of `kv` must export `kvCommands`, and
- * likewise for other topics.
- */
-function topicOf(packageJson: PackageJson, argv: readonly string[]): string | undefined {
+/** The directories in commands/ that can be loaded alone. The index of `kv` exports `kvCommands`, and so on. */
+export const topics: readonly string[] =
+  'backup chat cluster console demo dfs doctor gms job keygen kv lab messenger metrics node raft sim swim top tracker'.split(
+    ' ',
+  );
+
+function topicOf(argv: readonly string[]): string | undefined {
   const [noun = ''] = (argv[0] ?? '').split(':');
   const topic = noun === 'restore' ? 'backup' : noun;
-  return packageJson.grp?.programs?.includes(`./src/commands/${topic}/index.ts`) === true ? topic : undefined;
+  return topics.includes(topic) ? topic : undefined;
+}
+
+/** Imports the commands of a topic, or all commands. */
+async function importCommands(topic: string | undefined): Promise<Commands> {
+  if (topic === undefined) return (await import('./commands.ts')).COMMANDS;
+  const exported = (await import(`./commands/${topic}/index.ts`)) as Readonly<Record<string, Commands>>;
+  return exported[`${topic}Commands`] ?? {};
 }
 
 /**
@@ -64,16 +72,17 @@ export function isSelfContained(argv: readonly string[], commands: Commands): bo
  * Help, suggestions and the checks of config files and variables still need it.
  */
 export async function builtOptions(root: URL, argv: readonly string[]): Promise<LoadOptions> {
-  const packageJson = readPackageJson(root);
-  const topic = topicOf(packageJson, argv);
+  const topic = topicOf(argv);
+  const COMMANDS = await importCommands(topic);
+  // oclif loads commands and help only from a file, but the built CLI is a single script that is already running. So
+  // package.json names an empty module, which gets its exports here.
+  Object.assign(createRequire(root)('./dist/oclif-exports.cjs'), { COMMANDS }, await import('./help.ts'));
   if (topic === undefined) return {};
 
-  const target = `./dist/commands/${topic}/index.js`;
-  const identifier = `${topic}Commands`;
-  const exported = (await import(new URL(target, root).href)) as Readonly<Record<string, Commands>>;
+  const packageJson = readPackageJson(root);
   // Skip the plugins, which only add the commands `help` and `autocomplete`.
-  const oclif = { ...packageJson.oclif, commands: { strategy: 'explicit', target, identifier }, plugins: [] };
-  return { pjson: { ...packageJson, oclif }, ignoreManifest: isSelfContained(argv, exported[identifier] ?? {}) };
+  const oclif = { ...packageJson.oclif, plugins: [] };
+  return { pjson: { ...packageJson, oclif }, ignoreManifest: isSelfContained(argv, COMMANDS) };
 }
 
 /**
@@ -83,7 +92,7 @@ export async function builtOptions(root: URL, argv: readonly string[]): Promise<
 export function sourceOptions(argv: readonly string[] = []): { readonly root: URL; readonly pjson: unknown } {
   const root = new URL('..', import.meta.url);
   const packageJson = readPackageJson(root);
-  const topic = needsAllCommands(argv) ? undefined : topicOf(packageJson, argv);
+  const topic = needsAllCommands(argv) ? undefined : topicOf(argv);
   const table =
     topic === undefined
       ? { target: './src/commands.ts', identifier: 'COMMANDS' }

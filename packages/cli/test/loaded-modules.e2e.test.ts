@@ -1,7 +1,7 @@
 // Most of a short command's time goes into loading modules, so this test limits them.
-import { readFileSync } from 'node:fs';
-import { pathToFileURL } from 'node:url';
+import { basename } from 'node:path';
 import { expect, test } from 'vitest';
+import { topics } from '../src/source-options.ts';
 import { startGrp } from './support/process.ts';
 
 const recorder = `import { registerHooks } from 'node:module';
@@ -19,7 +19,17 @@ async function loadedBy(line: string): Promise<readonly string[]> {
   return JSON.parse(stdout);
 }
 
-test.each([
+const isBuilt = Boolean(process.env['TEST_BUILT']);
+
+test.runIf(isBuilt).each(['kv get colour', 'swim members', 'dfs ls', 'dfs stat a', 'job ls'])(
+  'the built grp %s loads no module beside its script',
+  async (line) => {
+    const files = (await loadedBy(line)).map((url) => basename(url)).filter((name) => name !== 'package.json');
+    expect(files).toEqual(['run.js', 'load-command.js', 'oclif-exports.cjs']);
+  },
+);
+
+test.skipIf(isBuilt).each([
   ['kv get colour', ['kv']],
   ['swim members', ['http-server', 'swim-server']],
   ['dfs ls', ['dfs-server']],
@@ -27,21 +37,15 @@ test.each([
   const urls = await loadedBy(line);
   const ours = urls.flatMap((url) => /.*\/(?:packages|@grp)\/([\w-]+)\/(?:src|dist)\//.exec(url)?.[1] ?? []);
   expect(new Set(ours)).toEqual(new Set(['cli', 'core', 'host', ...packages]));
-  const topics = urls.flatMap((url) => /\/cli\/\w+\/commands\/(\w+)\/index\./.exec(url)?.[1] ?? []);
-  expect(topics).toEqual([line.split(' ')[0]]);
-  // The sources have many more files than the build.
-  expect(urls.filter((url) => url.includes('/dist/')).length).toBeLessThanOrEqual(70);
+  const loaded = urls.flatMap((url) => /\/cli\/\w+\/commands\/(\w+)\/index\./.exec(url)?.[1] ?? []);
+  expect(loaded).toEqual([line.split(' ')[0]]);
 });
 
-test('each topic of the build exports its commands under the name that the command looks for', async () => {
-  const root = pathToFileURL(`${import.meta.dirname}/../`);
-  const { grp } = JSON.parse(readFileSync(new URL('package.json', root), 'utf8'));
+test('each topic exports its commands under the name that the command looks for', async () => {
   const { COMMANDS } = await import('../src/commands.ts');
   const ids = ['completion'];
-  for (const file of grp.programs) {
-    const topic = /commands\/(\w+)\/index/.exec(file)?.[1];
-    if (topic === undefined) continue;
-    const own = Object.keys((await import(new URL(file, root).href))[`${topic}Commands`]);
+  for (const topic of topics) {
+    const own = Object.keys((await import(`../src/commands/${topic}/index.ts`))[`${topic}Commands`]);
     expect(own.filter((id) => id.split(':')[0] !== topic)).toEqual(topic === 'backup' ? ['restore'] : []);
     ids.push(...own);
   }

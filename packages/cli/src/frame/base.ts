@@ -13,7 +13,7 @@
 import { sanitizeText, type GrpError } from '@grp/core';
 import { systemErrorCode, anySignal } from '@grp/core/internal';
 import type { Fields, Given, Route, Terminal } from '@grp/host/api';
-import type { Interfaces, Config } from '@oclif/core';
+import { Command, type Interfaces, type Config } from '@oclif/core';
 import {
   GroupClient,
   leadingNode,
@@ -25,7 +25,6 @@ import {
 import { Access } from '../client/access.ts';
 import { hasRaft, readState, type ClusterNode } from '../client/cluster-state.ts';
 import { isAlive } from '../client/processes.ts';
-import { Command } from './oclif.ts';
 import { cliError, noNodeHint } from './errors.ts';
 import { FlagResolver, type Reading } from './flag-resolver.ts';
 import { withSources } from './sources.ts';

@@ -5,8 +5,7 @@
 // paths.ts. A `helpValue` is the placeholder that the help shows after a flag, as in `--dir DIR`.
 import { defined, shellWord } from '@grp/core/internal';
 import type { Field } from '@grp/host/api';
-import type { Interfaces } from '@oclif/core';
-import { Args, Flags } from './oclif.ts';
+import { Args, Flags, type Interfaces } from '@oclif/core';
 import { parseDirectory, parsePath } from './paths.ts';
 import { envName, parseDuration, parseName, parseShare, parseTags, parseWhole } from './values.ts';
 

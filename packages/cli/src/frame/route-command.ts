@@ -1,8 +1,7 @@
 // Generates a command from a route of the HTTP API. A route already declares its help, its arguments and flags
 // ("fields"), and how to print its response, so a command that only sends one request needs no code of its own.
 import type { Field, Fields, Route } from '@grp/host/api';
-import type { Command, Interfaces } from '@oclif/core';
-import { Args } from './oclif.ts';
+import { Args, type Command, type Interfaces } from '@oclif/core';
 import { command, GrpCommand } from './base.ts';
 import { flagOf, parseValue } from './flags.ts';
 import type { SharedFlags, Traits } from './traits.ts';

@@ -1,12 +1,13 @@
 // Runs one command line of grp after the other, for `runGrp`: most of the time of a short command is its start.
 import { pathToFileURL } from 'node:url';
-import type { runCli as Run, sourceOptions as Options } from '../../src/main.ts';
+import type * as Loader from '../../src/load-command.ts';
 
 const isBuilt = Boolean(process.env['TEST_BUILT']);
 const [program = ''] = JSON.parse(process.env['TEST_GRP'] ?? '[]') as readonly string[];
 const root = new URL('..', pathToFileURL(program));
-const main = isBuilt ? new URL('dist/main.js', root).href : '../../src/main.ts';
-const { runCli, sourceOptions } = (await import(main)) as { runCli: typeof Run; sourceOptions: typeof Options };
+const { runCli, sourceOptions } = isBuilt
+  ? await ((await import(new URL('dist/load-command.js', root).href)) as typeof Loader).loadCommand()
+  : await import('../../src/main.ts');
 
 process.on('message', async (argv: readonly string[]) => {
   const [stdout, stderr] = [capture(process.stdout), capture(process.stderr)];

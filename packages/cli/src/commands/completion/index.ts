@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Args } from '../../frame/oclif.ts';
+import { Args } from '@oclif/core';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { document } from '../../frame/output.ts';
 

@@ -4,12 +4,12 @@
 // story.ts runs the scenarios, which are called "acts", and stage.ts prints their progress. This file prints the final
 // report and removes the cluster, unless `--keep` is given. The report has "facts", which are plain measurements, and
 // "promises", which are measurements that are checked against a guarantee.
+import { Flags } from '@oclif/core';
 import { builtConsole } from '../console/page.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defined, shellWord } from '@grp/core/internal';
-import { Flags } from '../../frame/oclif.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { bringDown, killClusterNow } from '../cluster/control.ts';
 import { readState } from '../../client/cluster-state.ts';

@@ -23,7 +23,7 @@ import { escapeName, fromUtf8, plural, problemOf, shellWord, systemErrorCode } f
 import { sanitizeText } from '@grp/core';
 import { dfsApi, fileQuery, ordinal, s3Api, type PutDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
-import type { Interfaces } from '@oclif/core';
+import { Flags, type Interfaces } from '@oclif/core';
 import { cliError, invocation, usageError } from '../../frame/errors.ts';
 import { command, dirOf, type GlobalFlags } from '../../frame/base.ts';
 import { makeFolder } from '../../client/cluster-state.ts';
@@ -32,7 +32,6 @@ import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
 import { pathArgument, argument, optionalArgument, text, toggle, verbatim } from '../../frame/flags.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { document } from '../../frame/output.ts';
-import { Flags } from '../../frame/oclif.ts';
 import type { ExportReport } from './export.ts';
 import { buildCommand, flagsOf } from '../../frame/route-command.ts';
 import { DfsCommand } from './base.ts';

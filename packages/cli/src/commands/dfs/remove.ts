@@ -8,12 +8,12 @@
 import { createInterface } from 'node:readline';
 import { shellWord } from '@grp/core/internal';
 import { dfsApi, fileQuery } from '@grp/dfs-server/api';
+import { Flags } from '@oclif/core';
 import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { command, type GlobalFlags } from '../../frame/base.ts';
 import { usageError } from '../../frame/errors.ts';
 import { argument, toggle } from '../../frame/flags.ts';
-import { Flags } from '../../frame/oclif.ts';
 import { document } from '../../frame/output.ts';
 import { flagsOf } from '../../frame/route-command.ts';
 import { DfsCommand, transferTimeoutMs } from './base.ts';

@@ -16,7 +16,7 @@
 // - `shared`: the flags that may also come from `GRP_*` variables or the file in `GRP_CONFIG`.
 // - `onlyPrints`: whether it may exit when stdout is closed.
 import type { Lesson } from '@grp/lab/internal';
-import { Args, Flags } from '../../frame/oclif.ts';
+import { Args, Flags } from '@oclif/core';
 import { GrpCommand, command } from '../../frame/base.ts';
 import { choice, toggle, verbatim, whole, argument, optionalArgument, text } from '../../frame/flags.ts';
 import { tableWidth, document, table, wrap } from '../../frame/output.ts';

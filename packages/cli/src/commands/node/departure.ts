@@ -17,12 +17,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { GrpError, sanitizeText } from '@grp/core';
 import { exitCodes, stopVerdict } from '@grp/core/internal';
 import { isTooOld, nodeApi, timeText, type RetireDocument, type StopCheckDocument } from '@grp/node/api';
+import { Args } from '@oclif/core';
 import { clusterNodes } from '../../client/cluster-nodes.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
 import { argument, list, text, toggle, verbatim } from '../../frame/flags.ts';
-import { Args } from '../../frame/oclif.ts';
 import { document, openProgress } from '../../frame/output.ts';
 import { TransferProgress } from '../../frame/transfer.ts';
 

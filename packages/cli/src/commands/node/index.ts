@@ -14,8 +14,7 @@
 //   such a value if it `selects` data, but not if it only `sets` an option.
 // - `onlyPrints`: whether it may exit when stdout is closed.
 import { buildPage } from '../console/page.ts';
-import type { Interfaces } from '@oclif/core';
-import { Flags } from '../../frame/oclif.ts';
+import { Flags, type Interfaces } from '@oclif/core';
 import { formatAddress, sanitizeText } from '@grp/core';
 import { exitCodes, parseAddress, isLoopback } from '@grp/core/internal';
 import { bytesText, nodeApi, timeText } from '@grp/node/api';

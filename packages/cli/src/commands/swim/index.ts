@@ -13,7 +13,7 @@
 import { sanitizeText } from '@grp/core';
 import { hostApi } from '@grp/http-server/api';
 import { swimApi, type KeysDocument, membersText, tagsText, type MembersDocument } from '@grp/swim-server/api';
-import { Args } from '../../frame/oclif.ts';
+import { Args } from '@oclif/core';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { anyGiven } from '../../frame/traits.ts';
 import { usageError } from '../../frame/errors.ts';

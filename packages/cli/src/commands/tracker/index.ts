@@ -3,11 +3,11 @@
 // Each tracker has its own channels. A command that changes something therefore sets `oneNode`, so that it does not
 // fail over to another node in `--node` and change the wrong tracker. See frame/traits.ts for `oneNode` and `shared`.
 import { policyText, trackerApi } from '@grp/node/api';
+import { Flags } from '@oclif/core';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { anyGiven } from '../../frame/traits.ts';
 import { choice, argument, list, verbatim, whole } from '../../frame/flags.ts';
 import { loadSecret } from '../../frame/input.ts';
-import { Flags } from '../../frame/oclif.ts';
 import { buildCommand } from '../../frame/route-command.ts';
 
 export const trackerCommands = {
