@@ -5,7 +5,7 @@
 // The nodes have a cluster key, and etcd uses TLS.
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -63,6 +63,7 @@ try {
       const quantities = [
         { what: `Memory: ${idle}`, unit: 'MB' },
         { what: `CPU: ${idle}`, unit: '%' },
+        { what: `Memory: ${idle}, private`, unit: 'MB' },
       ];
       await measureSides(quantities, {
         grp: () => watchIdle(pids),
@@ -125,12 +126,17 @@ async function inCluster<Result>(
   return await measure(cluster);
 }
 
-/** The memory, and the share of a core that a node uses on average. */
+/** The memory, the share of a core that a node uses on average, and the private memory. */
 async function watchIdle(pids: readonly number[]): Promise<readonly number[]> {
   const [before, from] = [readCpuSeconds(pids), performance.now()];
   await setTimeout(idleMs);
   const share = ((readCpuSeconds(pids) - before) * 1_000) / (performance.now() - from) / pids.length;
-  return [residentMegabytes(pids), share * 100];
+  return [residentMegabytes(pids), share * 100, Math.max(...pids.map(privateMegabytes))];
+}
+
+/** The memory of a process without the pages of its binary and libraries, which processes share. */
+function privateMegabytes(pid: number): number {
+  return (Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) * 1_024) / megabyte;
 }
 
 async function untilEachIsIdle(pids: readonly number[]): Promise<void> {

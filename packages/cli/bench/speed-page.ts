@@ -37,6 +37,7 @@ export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] 
   ['Files: get 512 MiB', 'Ceph'],
   ['Files: get 512 MiB, without a key', 'with a key'],
   ['Memory: idle node with the key-value store', 'etcd'],
+  ['Memory: idle node with the key-value store, private', 'etcd'],
   // Only a run with --long has the others.
   ['Memory: idle program with openKv and a thread', 'no thread'],
   ['Memory: node with 1,000,000 keys'],
