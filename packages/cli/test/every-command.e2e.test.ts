@@ -187,6 +187,7 @@ grp cluster resume n3
 grp cluster partition n1,n2/n3
 grp cluster heal # full
 grp gms kill n3
+grp cluster wait --for converged
 grp cluster kill n2
 grp cluster restart n2
 grp node retire n2 --cancel # again

@@ -166,7 +166,7 @@ test('a part returns to the running store with its numbers, overwrites nothing, 
   const part = ['--only', 'a,b', '--prefix', 'logs/', '--bucket', 'docs', '--only', 'typo'];
   const report = {
     put: 3,
-    restored: ['docs/gone', 'a,b', 'logs/1'],
+    restored: ['a,b', 'docs/gone', 'logs/1'],
     conflicts: ['docs/other', 'logs/2'],
     unmatched: ['typo'],
   };
@@ -441,7 +441,7 @@ test('a restore repairs corrupt and lost versions that nobody has noticed, and c
   for (const file of lostFiles) rmSync(join(dataDir, 'dfs/large', file));
   corruptContent(dataDir, 'THE SPOT');
 
-  const repaired = [{ name: 'lost' }, { name: 'changed', version }, { name: 'docs/parts' }];
+  const repaired = [{ name: 'changed', version }, { name: 'docs/parts' }, { name: 'lost' }];
   for (const flags of [['--dry-run'], []]) {
     expect((await store.dfs('restore', path, '--json', ...flags)).lines).toMatchObject([
       { put: 0, present: 3, repaired, unreadable: [], conflicts: ['changed'] },
@@ -501,7 +501,7 @@ test('other bytes do not become a replica, and the restore names the version', a
 
 test('corrupt places in a backup cost only their own files, which the restore names', async () => {
   const old = await openStore(1);
-  const contents = { a: 'a', large: marked(5 * mebibyte), small: marked(9), b: 'b', 'THE SPOT': 'x', c: 'c' };
+  const contents = { a: 'a', large: marked(5 * mebibyte), small: marked(9), b: 'b', 'b THE SPOT': 'x', c: 'c' };
   for (const [name, content] of Object.entries(contents)) await old.put(name, content);
   await old.put('large', 'newer');
   const bytes = readFileSync(await saved(old.client));

@@ -455,7 +455,7 @@ test('a snapshot does not wait for the reports of a join if it was already due b
   };
   report();
   expect(log.meta.isSnapshotDue).toBe(false);
-  log.do({ ...joinOf('n1'), life: 'after a crash' });
+  log.do(joinOf('n1', 'after a crash'));
   expect(log.meta.isSnapshotDue).toBe(true);
 
   log.meta.snapshot();
