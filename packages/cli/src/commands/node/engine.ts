@@ -8,7 +8,8 @@ import { isBusy } from '../../entry.ts';
  * tenth and a multiple of the live data, depending on how fast the program allocates objects.
  */
 export function setHeapGrowth(roles: readonly string[]): void {
-  process.emit('grp:before-engine-flags'); // load-command.ts has to save its compiled code first
+  // load-command.ts has to save its compiled code before a flag changes.
+  (process as NodeJS.EventEmitter).emit('grp:before-engine-flags');
   const percent = heapGrowthPercent(roles);
   if (percent !== undefined) setFlagsFromString(`--heap-growing-percent=${percent}`);
 }
