@@ -424,42 +424,39 @@ test('names are listed completely after many others between them were purged', (
   for (const from of [99, 250, 600]) expect(namesOf(log, '', names[from], 800)).toEqual(names.slice(from + 1));
 });
 
+/** Applies entries that report this many replicas. */
+function report(log: Log, count: number): void {
+  const items = Array.from({ length: 25_000 }, () => ({ blob: '', ack: { node: 'n1', incarnation: 1, epoch: 1 } }));
+  for (let done = 0; done < count; done += items.length) log.one({ kind: 'add-holders', items });
+}
+
 test('a snapshot is due after reports of many copies, although these are few entries', () => {
   const log = new Log();
-  const incarnation = log.join(3).get('n3') ?? 0;
-  const ack = { node: 'n1', incarnation: 1, epoch: 1 };
-  const items = Array.from({ length: 25_000 }, () => ({ blob: '', ack }));
-  for (let entry = 0; entry < 10; entry++) {
-    expect(log.meta.isSnapshotDue).toBe(false);
-    log.one({ kind: 'add-holders', items });
-  }
-  expect(log.meta.isSnapshotDue).toBe(true);
-  log.put('a', 1, ['n1', 'n2']);
-  expect(log.meta.isSnapshotDue).toBe(false); // n3 may still report it
-  log.one({
-    kind: 'add-holders',
-    items: [{ blob: blobId(1), ack: { node: 'n3', incarnation, epoch: 1 } }],
-  });
+  report(log, 225_000);
+  expect(log.meta.isSnapshotDue).toBe(false);
+  report(log, 25_000);
   expect(log.meta.isSnapshotDue).toBe(true);
   log.meta.snapshot();
   expect(log.meta.isSnapshotDue).toBe(false);
 });
 
-test('a snapshot does not wait for the reports of a join if it was already due before that join', () => {
+test('a large store takes a snapshot in the middle of a report, and another at its end', () => {
   const log = new Log();
-  log.join(3);
-  log.put('a', 1, ['n1', 'n2']);
-  const items = Array.from({ length: 25_000 }, () => ({ blob: '', ack: { node: 'n1', incarnation: 1, epoch: 1 } }));
-  const report = (): void => {
-    for (let entry = 0; entry < 10; entry++) log.one({ kind: 'add-holders', items });
-  };
-  report();
-  expect(log.meta.isSnapshotDue).toBe(false);
-  log.do(joinOf('n1', 'after a crash'));
+  // Real blobs would make this test slow.
+  const { state } = log.meta;
+  Object.defineProperty(state.blobs, 'size', { value: 600_000 });
+  state.versionCount = state.blobs.deficientCount = 600_000;
+  report(log, 300_000);
   expect(log.meta.isSnapshotDue).toBe(true);
 
   log.meta.snapshot();
-  report();
+  report(log, 275_000);
+  expect(log.meta.isSnapshotDue).toBe(false);
+  state.blobs.deficientCount = 0;
+  expect(log.meta.isSnapshotDue).toBe(true);
+
+  log.meta.snapshot();
+  report(log, 275_000);
   expect(log.meta.isSnapshotDue).toBe(false);
 });
 

@@ -45,8 +45,8 @@ export class DfsMeta {
   #restorer: SnapshotRestorer | undefined;
   /** The number of commands since the last snapshot. A command with a list of `items` counts once per item. */
   #changeCount = 0;
-  /** The value of `#changeCount` when a file server last joined. */
-  #changeCountAtJoin = 0;
+  /** Whether the last snapshot was taken while reports of replicas were arriving. */
+  #isSnapshotInterim = false;
 
   /** @throws GrpError CONFIG_INVALID */
   constructor(config: Partial<MetaConfig> = {}, rules: Partial<MetaRules> = {}) {
@@ -77,14 +77,19 @@ export class DfsMeta {
    * in entries that are small but slow to apply, so every later start would take longer to replay them than to restore
    * a snapshot.
    *
-   * While more than 1% of the blobs lack replicas, the reports are probably still arriving, and a snapshot would slow
-   * them down. Only the changes before the latest join count then. Those include earlier reports if a node has crashed
-   * before it finished its snapshot, and would otherwise pile up with each crash.
+   * The snapshot does not wait for the end of the reports, although it slows them down. Otherwise, a node that keeps
+   * crashing soon after its report would never finish one, and would replay one more report at each start. When the
+   * reports have ended, a further snapshot covers their rest.
    */
   get isSnapshotDue(): boolean {
+    const haveReportsEnded = this.#isSnapshotInterim && !this.#lacksReplicas;
+    return this.#changeCount >= Math.max(snapshotChangesMin, haveReportsEnded ? 0 : this.#state.blobs.size / 2);
+  }
+
+  /** Whether more than 1% of the blobs lack replicas, as they do until a server that has joined has reported its own. */
+  get #lacksReplicas(): boolean {
     const { size, deficientCount } = this.#state.blobs;
-    const changes = deficientCount > size / 100 ? this.#changeCountAtJoin : this.#changeCount;
-    return changes >= Math.max(snapshotChangesMin, size / 2);
+    return deficientCount > size / 100;
   }
 
   /**
@@ -117,7 +122,6 @@ export class DfsMeta {
       // Every command gets its own position, which is at least the index of its entry. For example, if entry 10 has
       // three commands, they get the positions 10 to 12, and the first command of entry 11 gets 13.
       state.position = Math.max(state.position + 1, index);
-      if (command.kind === 'join') this.#changeCountAtJoin = this.#changeCount;
       this.#changeCount += 'items' in command ? command.items.length : 1;
       return applyCommand(state, command);
     });
@@ -136,7 +140,8 @@ export class DfsMeta {
    * are applied while the pieces are read.
    */
   snapshotPieces(): Iterable<Uint8Array> {
-    this.#changeCount = this.#changeCountAtJoin = 0;
+    this.#changeCount = 0;
+    this.#isSnapshotInterim = this.#lacksReplicas;
     return captureState(this.#state);
   }
 
@@ -163,7 +168,7 @@ export class DfsMeta {
     if (!isLast) this.#restorer = restorer;
     if (!isLast || restorer === undefined) return;
     this.#state = restorer.finish();
-    this.#changeCount = this.#changeCountAtJoin = 0;
+    this.#changeCount = 0;
     for (const listener of this.#listeners) listener();
   }
 
