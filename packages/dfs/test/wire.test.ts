@@ -275,7 +275,12 @@ describe('what is written is read again, and keeps its bytes', () => {
     log.do({ kind: 'remove', name: 'f2', requestId: 'conflict', ifVersion: 1, at: 2 });
     log.do({ kind: 'remove', name: 'f1', requestId: 'x', at: 2 }, { kind: 'tombstone', blob, holders: ['n3'] });
     log.do({ kind: 'drop-holder', blob: blobId(9), node: 'n1', incarnation: 1, onlyExcess: false, asOf: 0 });
-    expect(hex(log.meta.snapshot())).toBe(golden.snapshot);
+    // The golden snapshot lists the files in the order of their creation, and today's in that of their names.
+    const restored = new Log().meta;
+    restored.restore(Buffer.from(golden.snapshot, 'hex'));
+    expect(hex(restored.snapshot())).toBe(golden.snapshotByName);
+    expect(hex(log.meta.snapshot())).toBe(golden.snapshotByName);
+    expect(golden.snapshotByName).toHaveLength(golden.snapshot.length);
   });
 });
 
