@@ -7,8 +7,12 @@ import { keyHolderTls, type KeyHolderTls } from './load.ts';
 /** Creates the caller's error from a clause such as `line 2 is not a key`. The clause has no content of the file. */
 type Unusable = (problem: string) => Error;
 
-/** Caches key files that are pipes, by path. A pipe such as `--key-file <(pass grp)` can be read only once. */
-const pipeContents = new Map<string, Promise<Buffer>>();
+/**
+ * Caches key files that are pipes, by path. A pipe such as `--key-file <(pass grp)` can be read only once, so all copies
+ * of this module share the cache. The `grp` command has two.
+ */
+const shared = globalThis as Record<symbol, Map<string, Promise<Buffer>> | undefined>;
+const pipeContents = (shared[Symbol.for('grp.key-pipes')] ??= new Map<string, Promise<Buffer>>());
 
 /** Returns the keys in a file that only its owner may access. Call it again to follow a rotation. */
 export async function readKeys(file: string, unusable: Unusable): Promise<readonly Uint8Array[]> {

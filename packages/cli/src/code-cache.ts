@@ -1,14 +1,17 @@
 // Keeps the code that V8 has compiled for the `grp` command in files, for load-command.ts.
 //
 // V8 runs such code without checking it. So a file is read only if it and its directory belong to this user and are
-// closed to all others, and it gets its name only when it is complete and on disk. Any problem merely means that the
-// command runs without a cache.
+// closed to all others, and if its checksum is right. Any problem merely means that the command runs without a cache.
 //
 // The directory is beside that of Node's own compile cache, and follows the same two variables.
 import type { Stats } from 'node:fs';
 
 const fs = process.getBuiltinModule('node:fs');
 const path = process.getBuiltinModule('node:path');
+const { crc32 } = process.getBuiltinModule('node:zlib');
+
+/** The directory keeps this many files, of 1 to 2 MB each. Writing another one deletes the oldest. */
+export const filesMax = 64;
 
 interface CodeCache {
   /** Returns undefined if there is no file that can be trusted. */
@@ -28,9 +31,31 @@ export function openCodeCache(environment = process.env): CodeCache | undefined 
   if (stats?.isDirectory() !== true || !isPrivate(stats)) return undefined;
 
   return {
-    read: (name) => attempt(() => readPrivate(path.join(folder, name))),
-    write: (name, code) => replace(path.join(folder, name), code),
+    read: (name) => attempt(() => checked(readPrivate(path.join(folder, name)))),
+    write(name, code) {
+      replace(path.join(folder, name), Buffer.concat([code, checksumOf(code)]));
+      attempt(() => deleteOldest(folder));
+    },
   };
+}
+
+function checksumOf(code: Uint8Array): Buffer {
+  return Buffer.from(Uint32Array.of(crc32(code)).buffer);
+}
+
+/** Returns the code in a file, which ends with its checksum. */
+function checked(content: Buffer | undefined): Buffer | undefined {
+  if (content === undefined) return undefined;
+  const code = content.subarray(0, -Uint32Array.BYTES_PER_ELEMENT);
+  return content.subarray(code.length).equals(checksumOf(code)) ? code : undefined;
+}
+
+function deleteOldest(folder: string): void {
+  const files = fs.readdirSync(folder).map((name) => {
+    const file = path.join(folder, name);
+    return { file, writtenAt: fs.lstatSync(file).mtimeMs };
+  });
+  for (const { file } of files.toSorted((a, b) => b.writtenAt - a.writtenAt).slice(filesMax)) fs.unlinkSync(file);
 }
 
 /** Windows has no such permissions, but gives each user a temporary directory of their own. */
@@ -48,10 +73,10 @@ function readPrivate(file: string): Buffer | undefined {
   }
 }
 
-function replace(file: string, code: Uint8Array): void {
+function replace(file: string, content: Uint8Array): void {
   const draft = `${file}.${process.pid}.part`;
   try {
-    fs.writeFileSync(draft, code, { flag: 'wx', mode: 0o600, flush: true });
+    fs.writeFileSync(draft, content, { flag: 'wx', mode: 0o600 });
     fs.renameSync(draft, file);
   } catch {
     attempt(() => fs.unlinkSync(draft));

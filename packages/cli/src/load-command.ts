@@ -8,6 +8,7 @@ import type * as Main from './main.ts';
 // An `import` of a built-in module would also load everything that the module provides lazily.
 const { readFileSync } = process.getBuiltinModule('node:fs');
 const { fileURLToPath } = process.getBuiltinModule('node:url');
+const { cachedDataVersionTag } = process.getBuiltinModule('node:v8');
 const vm = process.getBuiltinModule('node:vm');
 const nodeModule = process.getBuiltinModule('node:module');
 
@@ -37,7 +38,8 @@ export async function loadCommand(argv?: readonly string[]): Promise<typeof Main
 function compileCached(source: string, filename: string, argv: readonly string[]): Script {
   // The first line is a comment with a hash of the script. V8 itself would compare only the length.
   const build = source.slice('// '.length, source.indexOf('\n'));
-  const spareName = `${build}-${process.version}-${process.arch}`;
+  // The tag stands for V8's flags and the processor's features.
+  const spareName = `${build}-${process.version}-${cachedDataVersionTag()}`;
   const ownName = `${spareName}-${commandName(argv)}`;
   const cache = openCodeCache();
   const own = cache?.read(ownName);

@@ -1,5 +1,5 @@
 // The installed command does the same with its code cache, without it, and with a damaged one.
-import { globSync, readFileSync, statSync, truncateSync } from 'node:fs';
+import { globSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
@@ -21,9 +21,9 @@ test('the first run that succeeds writes the cache of a command, and later ones 
   expect(await run('metrics rules')).toEqual(first);
   expect(statSync(file).ino).toBe(ino);
 
-  truncateSync(file, 1_000);
+  writeFileSync(file, readFileSync(file).fill(0, 4_096, 8_192));
   expect(await run('metrics rules')).toEqual(first);
-  expect(readFileSync(file).length).toBeGreaterThan(1_000);
+  expect(statSync(file).ino).not.toBe(ino);
 
   expect(await run('metrics rules', join(file, 'unwritable'))).toEqual(first);
   expect(grp.warnings()).toBe('');
@@ -43,4 +43,14 @@ test('a node writes its cache while it starts, and the next start uses it', asyn
   const first = await cacheAfterStart();
   expect(first).toHaveLength(1);
   expect(await cacheAfterStart()).toEqual(first);
+});
+
+test('a key from a pipe reaches a package that is not part of the script', async () => {
+  const [cwd, grp] = await Promise.all([temporaryFolder(), installed()]);
+  const register = 'grp chat register ann --servers 127.0.0.1:1 --timeout 1s --password-file password --key-file';
+  writeFileSync(join(cwd, 'password'), 'correct horse battery', { mode: 0o600 });
+  await grp.start('grp keygen key', { cwd }).ended;
+  const piped = await grp.start(`cat key | ${register} /dev/stdin`, { cwd }).ended;
+  expect(piped.stderr).toContain('127.0.0.1:1');
+  expect(piped.stderr).not.toContain('/dev/stdin');
 });

@@ -1,8 +1,19 @@
-import { chmodSync, chownSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
-import { openCodeCache } from '../src/code-cache.ts';
+import { filesMax, openCodeCache } from '../src/code-cache.ts';
 
 const code = Buffer.from('compiled');
 const isRoot = process.geteuid?.() === 0;
@@ -34,6 +45,26 @@ test.runIf(isRoot).each(['folder', 'file'] as const)('a %s of another user is no
   const cache = await writtenCache();
   chownSync(cache[which], 12_345, 12_345);
   expect(cache.open()?.read('kv-get')).toBeUndefined();
+});
+
+test.each([
+  ['a changed byte', (bytes: Buffer) => bytes.fill(0, 2, 3)],
+  ['no end', (bytes: Buffer) => bytes.subarray(0, -1)],
+  ['no content', () => ''],
+])('a file with %s is not used', async (_, damage) => {
+  const { open, file } = await writtenCache();
+  writeFileSync(file, damage(readFileSync(file)));
+  expect(open()?.read('kv-get')).toBeUndefined();
+});
+
+test('a full directory loses its oldest file', async () => {
+  const { open, folder, file } = await writtenCache();
+  utimesSync(file, 1, 1);
+  for (let number = 1; number < filesMax; number++) open()?.write(`other-${number}`, code);
+  expect(open()?.read('kv-get')).toEqual(code);
+  open()?.write('kv-put', code);
+  expect(open()?.read('kv-get')).toBeUndefined();
+  expect(readdirSync(folder)).toHaveLength(filesMax);
 });
 
 test('a link in place of the directory is not followed', async () => {

@@ -79,7 +79,7 @@ export class DfsMeta {
    *
    * The snapshot does not wait for the end of the reports, although it slows them down. Otherwise, a node that keeps
    * crashing soon after its report would never finish one, and would replay one more report at each start. When the
-   * reports have ended, a further snapshot covers their rest.
+   * reports have ended, a further snapshot covers their rest, unless that is small.
    */
   get isSnapshotDue(): boolean {
     const haveReportsEnded = this.#isSnapshotInterim && !this.#lacksReplicas;

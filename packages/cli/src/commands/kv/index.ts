@@ -88,7 +88,7 @@ async function printEntries(
   } catch (cause) {
     if (count === 0 || !(cause instanceof GrpError)) throw cause;
     const message = `${cause.message} The list ends after ${plural(count, 'key')}, and is incomplete.`;
-    throw reworded(cause, { message, hint: 'Repeat the command.' });
+    throw reworded(cause, { message, hint: cause.code === 'KV_COMPACTED' ? 'Repeat the command.' : cause.hint });
   }
   if (count === 0) grp.say('There are no such keys.');
 }
