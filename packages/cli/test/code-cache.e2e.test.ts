@@ -47,10 +47,9 @@ test('a node writes its cache while it starts, and the next start uses it', asyn
 
 test('a key from a pipe reaches a package that is not part of the script', async () => {
   const [cwd, grp] = await Promise.all([temporaryFolder(), installed()]);
-  const register = 'grp chat register ann --servers 127.0.0.1:1 --timeout 1s --password-file password --key-file';
-  writeFileSync(join(cwd, 'password'), 'correct horse battery', { mode: 0o600 });
+  const register = 'grp chat register ann --servers 127.0.0.1:1 --timeout 1s --password-stdin --key-file';
   await grp.start('grp keygen key', { cwd }).ended;
-  const piped = await grp.start(`cat key | ${register} /dev/stdin`, { cwd }).ended;
+  const piped = await grp.start(`cat key | { echo a long password | ${register} /dev/fd/3; } 3<&0`, { cwd }).ended;
   expect(piped.stderr).toContain('127.0.0.1:1');
-  expect(piped.stderr).not.toContain('/dev/stdin');
+  expect(piped.stderr).not.toContain('/dev/fd/3');
 });

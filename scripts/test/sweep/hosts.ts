@@ -34,6 +34,7 @@ import {
 } from './subject.ts';
 
 const hostMethods = { start: [wait], ready: [wait], joined: [wait], stop: [{}] };
+const closeOfHost = { 'close 0': 'It declares no argument, and only looks for the `leave: false` that `stop` takes.' };
 const role = defineRole({ name: 'own', summary: 'A role of a program', open: () => ({ service: 1 }) });
 
 async function stores(client: Kv): Promise<void> {
@@ -178,7 +179,8 @@ export const hostSubject = subject<Opened<typeof createHost>, void>({
   start: (host) => host.start(),
   works: (host) => host.ready(),
   event: 'ready',
-  methods: { ...hostMethods, service: [opaque(role())], ...without('status', 'reload', 'close') },
+  methods: { ...hostMethods, service: [opaque(role())], close: [{}], ...without('status', 'reload') },
+  lenient: closeOfHost,
 });
 
 export const nodeSubject = subject<Opened<typeof node.createNode>, void>({
@@ -187,7 +189,8 @@ export const nodeSubject = subject<Opened<typeof node.createNode>, void>({
   start: (own) => own.start(),
   works: (own) => own.ready(),
   event: 'ready',
-  methods: { ...hostMethods, service: [opaque(swim())], ...without('status', 'reload', 'close') },
+  methods: { ...hostMethods, service: [opaque(swim())], close: [{}], ...without('status', 'reload') },
+  lenient: closeOfHost,
 });
 
 const sharedStore = async (scene: Scene): Promise<Kv> =>
