@@ -333,6 +333,7 @@ export const logNotes: Readonly<Record<string, Note>> = {
     "The group's servers were changed as requested, but the result has a drawback.",
     'Read `message`, and check that the group has the voters you intended.',
   ],
+  'raft.check-failed': ['While it fails, replicas that differ go unnoticed.', bug],
   'raft.cluster-file-unreadable': [
     'The node keeps the addresses that it last read.',
     'Correct the file or its permissions. The node reads it again by itself.',

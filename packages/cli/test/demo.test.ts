@@ -39,6 +39,15 @@ test('the longest pause of a group includes the time after its last delivery', (
   expect(record.longestGapMs(1_000)).toBe(5_000);
 });
 
+test('an acknowledged message that no node has delivered counts as lost', () => {
+  const record = new GroupRecord();
+  record.receipts.set('first', 1).set('second', 2);
+  record.delivered('n1', 1, 'first');
+  expect(record.undelivered()).toEqual(['second was acknowledged, and no node delivered it']);
+  record.delivered('n2', 2, 'second');
+  expect(record.undelivered()).toEqual([]);
+});
+
 test('the narrator claims success only if the checks have passed', async () => {
   const printed: unknown[] = [];
   const colours = coloursFor({}, true);

@@ -60,7 +60,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
     },
     async find(name, { version, isRead = false, mayLag = false } = {}) {
       const { state } = options.meta;
-      if (mayLag && !differs() && isCurrent()) {
+      if (mayLag && version === undefined && !differs() && isCurrent()) {
         const newest = state.newest(name);
         return newest && storedVersion(state.manifest(name, newest));
       }

@@ -81,6 +81,16 @@ describe('a get', () => {
     expect(get.give({ type: 'checked', check, sha256 })).toEqual([{ type: 'closed' }]);
   });
 
+  test('sets no deadline while its caller computes the digest, however long that takes', () => {
+    const get = new Get();
+    get.find();
+    get.give({ type: 'data', read: get.last('read').read, bytes: 100 });
+    expect(get.machine.nextDeadline()).toBeUndefined();
+    get.now += 2 * config.getTimeoutMs;
+    expect(get.give()).toEqual([]);
+    expect(get.give({ type: 'whole', sha256 })).toContainEqual({ type: 'done' });
+  });
+
   test('continues with another holder where the first one failed or stood still', () => {
     const get = new Get();
     get.find();

@@ -389,9 +389,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     } else {
       const { write } = effect;
       records.writeJob(this.#store, write, { signal: this.#newSignal() }).then(
-        (view) => {
-          // `writeJob` returns the very object that we passed if the write's conditions held.
-          const hasTakenEffect = view.record?.value === write.record;
+        ({ hasTakenEffect, view }) => {
           if (hasTakenEffect) this.#report(write);
           this.#isStoreFailing = false;
           this.#push({ type: 'written', view });

@@ -135,15 +135,14 @@ export async function readJob(store: JobStore, name: string, options?: JobStoreO
 
 /**
  * Performs a write in one transaction, unless the job's record or hold has changed since the machine saw it. Returns
- * the job's current state in either case. If the write took effect, the result's `record.value` is the same object as
- * the write's `record`, which is how the caller can tell.
+ * the job's current state in either case.
  * @throws the errors of the store
  */
 export async function writeJob(
   store: JobStore,
   { name, revision, held, hold, session, record, changesRun }: JobWrite,
   options?: JobStoreOptions,
-): Promise<JobView> {
+): Promise<{ readonly hasTakenEffect: boolean; readonly view: JobView }> {
   const { run } = record;
   const lease = BigInt(`0x${session}`);
   // Store the output only in the history, because every change of the record is sent to every host.
@@ -160,12 +159,13 @@ export async function writeJob(
 
   const conditions = [isAt(recordKey(name), revision), isAt(heldKey(name), held?.token ?? 0)];
   const response = await store.txn({ if: conditions, do: steps, else: readOperations(name) }, options);
-  if (!response.succeeded) return viewOf(name, response);
+  if (!response.succeeded) return { hasTakenEffect: false, view: viewOf(name, response) };
 
   // The write took effect, so the new state is known without reading it.
   const holdAfter = { take: { session, token: response.revision }, release: undefined, keep: held };
   const next = { value: record, revision: response.revision };
-  return { name, revision: response.revision, record: next, hold: { value: holdAfter[hold] } };
+  const view = { name, revision: response.revision, record: next, hold: { value: holdAfter[hold] } };
+  return { hasTakenEffect: true, view };
 }
 
 /** Reads the output of a run from its key in the history. */

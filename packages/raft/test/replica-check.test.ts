@@ -1,7 +1,10 @@
 import { decodeState, digestOf, encodeOlderState, encodeState } from '@grp/core/internal';
 import { isLong } from '@grp/testkit/long';
-import { expect, test } from 'vitest';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { expect, test, vi } from 'vitest';
+import { raftError } from '../src/errors.ts';
 import { Outcomes, outcomesMax } from '../src/managed/check/outcomes.ts';
+import { ReplicaCheck } from '../src/managed/check/replica-check.ts';
 import { differenceText } from '../src/managed/check/rules.ts';
 import { Deployment, names, type Code } from './support/deployment.ts';
 import { guests } from './support/guests.ts';
@@ -275,4 +278,19 @@ test('the alarm names each side', () => {
   expect(differenceText({ kind: 'state', since: 1, index: 6, sides: [['a'], ['b'], ['c']], odd: [] })).toBe(
     'the state has become different between the entries 1 and 6 (one result on a, another on b, another on c), and no majority agrees',
   );
+});
+
+test('a round that fails unexpectedly is reported once, and the rounds continue', async () => {
+  const noLeader = raftError('RAFT_NO_LEADER', { context: { id: 'a' } });
+  const failures = [noLeader, new TypeError('a bug'), new TypeError('a bug'), new TypeError('another')];
+  const raft = (): never => {
+    throw failures.shift() ?? noLeader;
+  };
+  const [clock, onFailure] = [new ManualClock(), vi.fn<(problem: string) => void>()];
+  const ports = { state: {}, version: 1, group: () => 'g', onChange() {}, ask: async () => undefined };
+  const check = new ReplicaCheck({ ...ports, save: async () => {}, raft, onFailure, clock });
+  check.start();
+  for (let round = 0; round < 6; round++) await clock.advance(1_000);
+  check.stop();
+  expect(onFailure.mock.calls).toEqual([['a bug'], ['another']]);
 });

@@ -138,9 +138,14 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     if (this.#phase === 'closed' || this.#phase === 'idle') return undefined;
     const { getTimeoutMs } = this.#options.config;
     if (this.#phase === 'checking') return this.#progressAt + this.#options.config.lateMs;
-    if (this.#isPaused || this.#phase === 'supplying') return undefined;
+    if (this.#waitsForCaller) return undefined;
     const stalledAt = this.#read === undefined ? Infinity : this.#stalledAt(this.#read);
     return Math.min(this.#progressAt + getTimeoutMs, stalledAt, this.#lookUpAt ?? Infinity);
+  }
+
+  /** No timeout runs while the get waits for its caller or its consumer. */
+  get #waitsForCaller(): boolean {
+    return this.#isPaused || this.#phase === 'supplying' || this.#phase === 'digesting';
   }
 
   #handleInput(input: GetInput | Wake): void {
@@ -195,13 +200,13 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       if (this.#check === undefined || this.#progressAt + lateMs <= this.#now) this.#close();
       return;
     }
-    if (this.#isPaused || this.#phase === 'supplying') return;
+    if (this.#waitsForCaller) return;
     if (this.#lookUpAt !== undefined && this.#lookUpAt <= this.#now) this.#lookUp();
     if (this.#read !== undefined && this.#stalledAt(this.#read) <= this.#now) {
       this.#stallTimeout.onStall(this.#now);
       this.#failOver('unreachable', { hasStalled: true });
     }
-    if (this.#phase !== 'digesting' && this.#progressAt + getTimeoutMs <= this.#now) this.#giveUp();
+    if (this.#progressAt + getTimeoutMs <= this.#now) this.#giveUp();
   }
 
   /** When the read counts as stalled, unless something arrives before then. */

@@ -103,6 +103,7 @@ export class ReplicaConsistency implements ReplicaGuard {
         return facts && (isCheckResponse(facts.check) ? facts.check : 'unable');
       },
       onChange: () => this.#reportAlarm(),
+      onFailure: (problem) => ports.logger.log('warn', 'raft.check-failed', { group: group().name, problem }),
       save: ports.saveAlarm,
       clock,
     });

@@ -36,10 +36,11 @@ export async function groupAct(stage: Stage): Promise<Act> {
   const listening = new AbortController();
   const sending = new AbortController();
   const followers = nodes.map((node) => follow(record, node, anySignal([signal, listening.signal])));
-  const senders = nodes.map((node) =>
-    multicastAlways(record, node, anySignal([signal, sending.signal]), /* pauseMs */ 5),
-  );
   try {
+    await waitFor(() => record.followed.size === nodes.length, { timeoutMs: stepTimeoutMs, everyMs: 10, signal });
+    const senders = nodes.map((node) =>
+      multicastAlways(record, node, anySignal([signal, sending.signal]), /* pauseMs */ 5),
+    );
     await sleep(groupPhaseMs, undefined, { signal });
     narrator.line(`The last ${coloursShown} colours of each node:`);
     narrator.colours(record.commonColours(ids, coloursShown));
@@ -57,7 +58,7 @@ export async function groupAct(stage: Stage): Promise<Act> {
     await Promise.all(followers);
 
     const agreement = [
-      none('group messages that were lost or repeated', record.problems()),
+      none('group messages that were lost or repeated', [...record.problems(), ...record.undelivered()]),
       none(
         'nodes with another order',
         marks.filter(({ mark }) => mark !== expected).map(({ id, status }) => `${id} (${status})`),
@@ -110,13 +111,15 @@ async function crashLeader({ nodes, downs, narrator, signal }: Stage, leader: st
 
   const newLeader = async (): Promise<string | false> => {
     const name = await leaderAt(others[0] as ObservedNode);
-    return name !== leader && name;
+    return name !== '' && name !== leader && name;
   };
-  const heir = (await waitFor(newLeader, { timeoutMs: 15_000, signal })) ?? 'nobody';
+  const heir = await waitFor(newLeader, { timeoutMs: 15_000, signal });
   await sleep(groupPhaseMs, undefined, { signal });
   const gapMs = record.longestGapMs(killedAt);
   narrator.line(
-    `After a pause of ${secondsText(gapMs)}, ${heir} is the new leader and sends the unfinished message to all.`,
+    heir === undefined
+      ? 'The group has found no new leader.'
+      : `After a pause of ${secondsText(gapMs)}, ${heir} is the new leader and sends the unfinished message to all.`,
   );
   narrator.line(
     crash.lastMs === null
@@ -142,6 +145,8 @@ export class GroupRecord {
   readonly bySequence = new Map<number, { readonly payload: string; readonly at: number }>();
   /** For each acknowledged payload, the sequence number that its sender was told. */
   readonly receipts = new Map<string, number>();
+  /** The nodes whose deliveries have been subscribed to. */
+  readonly followed = new Set<string>();
   /** The number of deliveries reported by all nodes together. */
   deliveries = 0;
   /** For each payload, the sequence number with which it was first delivered. */
@@ -197,6 +202,12 @@ export class GroupRecord {
     const texts = moved.map(([payload, sequence]) => `${payload} was acknowledged as ${sequence}, and is not there`);
     return [...this.#problems, ...texts];
   }
+
+  /** Returns the acknowledged messages that no node was seen to deliver. One node must have been followed throughout. */
+  undelivered(): readonly string[] {
+    const unseen = [...this.receipts.keys()].filter((payload) => !this.#sequences.has(payload));
+    return unseen.map((payload) => `${payload} was acknowledged, and no node delivered it`);
+  }
 }
 
 type GroupNode = Pick<ObservedNode, 'id' | 'http'>;
@@ -205,7 +216,9 @@ type GroupNode = Pick<ObservedNode, 'id' | 'http'>;
 export async function follow(record: GroupRecord, { id, http }: GroupNode, signal: AbortSignal): Promise<void> {
   const client = NodeClient.local(http, 5_000);
   const read = async (): Promise<void> => {
-    for await (const { type, sequence, payload, colour } of await client.events({ kinds: ['message'], signal })) {
+    const events = await client.events({ kinds: ['message'], signal });
+    record.followed.add(id);
+    for await (const { type, sequence, payload, colour } of events) {
       if (type === 'message' && typeof sequence === 'number') {
         record.delivered(id, sequence, String(payload), typeof colour === 'string' ? colour : undefined);
       }

@@ -14,7 +14,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { GrpError, systemClock } from '@grp/core';
 import { groupBy, settlesWithin } from '@grp/core/internal';
-import { recordsBefore, type RestoreLookup, type SavedVersion, type VersionFacts } from '@grp/dfs/internal';
+import { keepsAll, recordsBefore, type RestoreLookup, type SavedVersion, type VersionFacts } from '@grp/dfs/internal';
 import { BackupEncoder } from '@grp/dfs/internal/node';
 import { dfsApi, restoreApi } from '@grp/dfs-server/api';
 import type { NodeClient } from '../../client/http-client.ts';
@@ -217,8 +217,10 @@ export async function storeRenumbered(
     try {
       for (const saved of ofFile) {
         const ifVersion = newest.get(name) ?? saved.file.ifVersion ?? 0;
-        const store = saved.facts.deleted === true ? removeAgain : putAgain;
-        newest.set(name, await store(client, saved, ifVersion, signal));
+        signal.throwIfAborted();
+        const isMarker = saved.facts.deleted === true;
+        const storing = isMarker ? removeAgain(client, saved, ifVersion) : putAgain(client, saved, ifVersion, signal);
+        newest.set(name, await storing);
         stored++;
       }
     } catch (cause) {
@@ -258,9 +260,6 @@ function restoreHeaders({ attributes, ...facts }: VersionFacts): Record<string, 
     ...(attributes !== undefined && { 'grp-attributes': encodeURIComponent(attributes) }),
   };
 }
-
-/** The value of `keep` that stands for all versions, including deletion markers. It equals `keepsAll` in @grp/dfs. */
-const keepsAll = 100_000;
 
 /**
  * Restores a deletion marker by removing the file. If the file does not exist, the node can store the marker

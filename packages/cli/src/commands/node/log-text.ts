@@ -77,6 +77,7 @@ export const warningTexts: Readonly<Record<string, string>> = {
   'node.stop-failed': 'Stopping $what has failed: $message',
   'node.stop-slow': 'Stopping $what takes longer than $ms ms.',
   'node.waits': 'The node cannot start yet: $message',
+  'raft.check-failed': 'The comparison of the replicas of $group has failed: $problem',
   'raft.cluster-file-unreadable': 'The cluster file $file cannot be read: $problem',
   'raft.copy': 'This server of $group does not serve: $reason',
   'raft.damage': 'The data of $group on this disk is corrupt: $problem',

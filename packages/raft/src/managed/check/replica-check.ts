@@ -10,7 +10,7 @@
 //
 // A difference raises an alarm (alarm.ts). Servers with the same digest form a "side", and a server that disagrees with
 // a majority of the voters is "odd". An odd server quarantines itself, within the limit that `#decideQuarantine` sets.
-import type { Cancel, Clock, Millis } from '@grp/core';
+import { GrpError, type Cancel, type Clock, type Millis } from '@grp/core';
 import { causeText, defined, sleep, checkOptions, waitChecks, digestOfBytes } from '@grp/core/internal';
 import { type WaitOptions } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
@@ -51,6 +51,8 @@ interface CheckPorts {
   readonly ask: (id: ServerId, request: CheckRequest) => Promise<CheckResponse | 'unable' | undefined>;
   /** Called when `difference` or `isAside` has changed. */
   readonly onChange: () => void;
+  /** Called when a round has failed for an unexpected reason, and again only if the reason changes. */
+  readonly onFailure: (problem: string) => void;
   /** Stores the alarm, which is passed to `resume` after a restart. Never rejects. */
   readonly save: (alarm: Alarm) => Promise<void>;
   readonly clock: Clock;
@@ -94,6 +96,7 @@ export class ReplicaCheck {
   #digest: StateDigest | undefined;
   /** Cancels the timer of the next round. Undefined while the check is stopped. */
   #cancelRound: Cancel | undefined;
+  #reportedFailure: string | undefined;
 
   constructor(ports: CheckPorts) {
     this.#ports = ports;
@@ -253,10 +256,20 @@ export class ReplicaCheck {
         // Don't continue if the check was stopped or restarted during the round.
         if (this.#cancelRound === cancel) this.#nextRound();
       };
-      // A round fails if the server stops or the leader changes, which needs no handling.
-      this.#round().then(next, next);
+      this.#round().then(next, (cause: unknown) => {
+        next();
+        this.#onRoundFailed(cause);
+      });
     });
     this.#cancelRound = cancel;
+  }
+
+  /** A `GrpError` means that the server has stopped or the leader has changed, and the next round takes care of that. */
+  #onRoundFailed(cause: unknown): void {
+    const problem = causeText(cause);
+    if (cause instanceof GrpError || problem === this.#reportedFailure) return;
+    this.#reportedFailure = problem;
+    this.#ports.onFailure(problem);
   }
 
   /** The periodic work: updates the alarm, compares new outcomes, and finishes or begins a comparison of the states. */
