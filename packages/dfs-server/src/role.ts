@@ -270,6 +270,7 @@ const userParameters: ReadonlySet<string> = new Set([
   'if-absent',
   'replicas',
   'request-id',
+  'undo', // of a route that the web server adds
 ]);
 
 /**
