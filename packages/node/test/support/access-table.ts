@@ -89,5 +89,5 @@ export const pageRoutes = rows({
     GET /v1/dfs/files/*, PUT /v1/dfs/files/*, DELETE /v1/dfs/files/*, POST /v1/dfs/restore-version,
     POST /api/account/delete, POST /api/files/erase, POST /api/files/undelete`,
   absent: `GET /v1/dfs/ls, GET /v1/dfs/stat, GET /v1/dfs/store, GET /v1/dfs/repair, POST /v1/dfs/repair, GET /v1/dfs/inventory,
-    GET /v1/dfs/manifest, GET /v1/dfs/manifests, POST /v1/dfs/setrep`,
+    POST /v1/dfs/setrep`,
 });
