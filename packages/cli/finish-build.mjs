@@ -1,14 +1,12 @@
-// Adds to the built command what it reads at run time: the console, its script, and the manifest of its commands.
+// Adds to the built command what it reads at run time: the console, oclif's exports, and the manifest of its commands.
 import { cp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Plugin } from '@oclif/core';
-import { bundleCommand } from '../../scripts/build/command.ts';
 
 const root = import.meta.dirname;
 await cp(join(root, '..', 'console', 'dist'), join(root, 'dist', 'console'), { recursive: true });
 
-await bundleCommand(root);
 await writeFile(
   join(root, 'dist', 'oclif-exports.cjs'),
   '// `builtOptions` in src/source-options.ts adds the exports.\n',

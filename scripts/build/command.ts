@@ -19,8 +19,10 @@ import { settingReasons } from './setting-reasons.ts';
 /** The entries of our packages that go into the script. */
 const clientEntries = /^@grp\/(?:(?:core|certificates|storage|jobs|dfs\/internal)(?:\/|$)|[\w-]+\/api$)/;
 
+await bundleCommand(process.cwd());
+
 /** @param root the directory of @grp/cli. The packages that it depends on must have been built. */
-export async function bundleCommand(root: string): Promise<void> {
+async function bundleCommand(root: string): Promise<void> {
   const { outputFiles, metafile } = await build({
     ...compact,
     stdin: { contents: `main = await import('./src/main.ts');`, resolveDir: root },

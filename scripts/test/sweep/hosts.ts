@@ -179,7 +179,7 @@ export const hostSubject = subject<Opened<typeof createHost>, void>({
   start: (host) => host.start(),
   works: (host) => host.ready(),
   event: 'ready',
-  methods: { ...hostMethods, service: [opaque(role())], close: [{}], ...without('status', 'reload') },
+  methods: { ...hostMethods, service: [opaque(role())], close: [opaque({})], ...without('status', 'reload') },
   lenient: closeOfHost,
 });
 
@@ -189,7 +189,7 @@ export const nodeSubject = subject<Opened<typeof node.createNode>, void>({
   start: (own) => own.start(),
   works: (own) => own.ready(),
   event: 'ready',
-  methods: { ...hostMethods, service: [opaque(swim())], close: [{}], ...without('status', 'reload') },
+  methods: { ...hostMethods, service: [opaque(swim())], close: [opaque({})], ...without('status', 'reload') },
   lenient: closeOfHost,
 });
 
