@@ -77,8 +77,9 @@ await report({ name: 'sweep', isJson: values.json, dir: tmpdir(), plan: { factor
 
   const table: Figure[] = [];
   for (const topic of [...topics, ...libraryTopics(folder, keyFile)]) {
-    if (values.only.split(',').some((word) => topic.things.includes(word)))
+    if (values.only.split(',').some((word) => topic.things.includes(word))) {
       table.push(...(await sweep(topic, cluster.pids, startMs)));
+    }
   }
   return { promises: [], table };
 });
