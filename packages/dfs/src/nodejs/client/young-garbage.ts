@@ -11,13 +11,10 @@ const isNode = !('bun' in process.versions || 'deno' in process.versions);
 const checkEveryBytes = 4_194_304;
 /** Provoke a collection when buffers have grown by this much. At 25 to 64 MiB, V8 would collect the whole heap. */
 const grownBytesMax = 12_582_912;
-/** A young generation with more free space than this is left alone, because filling it would take over 5 ms. */
+/** A young generation with more free space than this is left alone, because filling it would take over 10 ms. */
 const filledBytesMax = 67_108_864;
-/**
- * Up to this much free space is filled with arrays of 2 KiB. More is filled with arrays of 64 KiB, which are faster but
- * make V8 enlarge the young generation.
- */
-const smallBytesMax = 4_194_304;
+/** The arrays take 2 KiB each. Much larger ones would make V8 enlarge the young generation during a long transfer. */
+const fillerLength = 256;
 
 export class YoungGarbage {
   /** The bytes noted since the last check. */
@@ -40,7 +37,6 @@ export class YoungGarbage {
     const young = v8.getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
     const freeBytes = young?.space_available_size ?? Infinity;
     if (freeBytes > filledBytesMax) return;
-    const fillerLength = freeBytes <= smallBytesMax ? 256 : 8_192;
     // oxlint-disable-next-line unicorn/no-new-array -- the fastest way to take memory of the heap
     for (let filled = 0; filled <= freeBytes; filled += 8 * fillerLength) this.filler = new Array(fillerLength);
     this.filler = undefined;
